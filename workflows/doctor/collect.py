@@ -32,7 +32,7 @@ from workflows.doctor.kinds import (
     ObjectKey,
 )
 from workflows.live.checks import CheckEvaluation, evaluate_checks_once
-from workflows.live.mode import PolicyTestResult
+from workflows.live.policy_liveness import PolicyTestResult
 from workflows.manifests import rbac
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks

@@ -13,7 +13,7 @@ from guards.kube.errors import Invalid
 from guards.kube.permits import with_status
 from guards.kube.policy_probe import PolicyProblem, probe_enforcement
 from guards.kube.ports import ManagementCluster
-from workflows.live.mode import Liveness, PolicyTestResult, check_policy
+from workflows.live.policy_liveness import Liveness, PolicyTestResult, check_policy
 from workflows.manifests.admission import protection
 
 

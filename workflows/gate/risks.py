@@ -21,9 +21,9 @@ from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared import sentences
 from guards.shared.text import printable
-from workflows.live.known_waits import predict_waits
 from workflows.live.last_failure import last_failure
 from workflows.live.next_run import predict_refusals
+from workflows.live.predicted_waits import predict_waits
 from workflows.live.quorum import lost_quorum_notices
 from workflows.live.situation import Situation
 

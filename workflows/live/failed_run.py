@@ -23,10 +23,12 @@ from guards.exits import Exit
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.rules import look_up_rule
 from guards.shared.text import printable
-from workflows.live.idle import DO_NOT_SUBMIT_YET, can_progress, format_unavailable_suffix
+from workflows.live.deadlock_insights import can_progress, format_unavailable_suffix
 from workflows.live.insight import Insight, Level
-from workflows.live.last_failure import RunFailure, can_submit, last_failure
+from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.next_run import cli_command, unacknowledged_failures
+from workflows.live.refusal_insights import DO_NOT_SUBMIT_YET
+from workflows.live.run_failure import RunFailure
 from workflows.live.situation import Situation
 
 _MAX_CAUSES_SHOWN = 3

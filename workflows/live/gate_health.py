@@ -1,8 +1,8 @@
 """The notices about a gate that may let machines go without a permit.
 
 The gate can fail as a whole, for example because the RolloutPermit does not exist. It is then not *live*, and
-`Gate.missing` has the reason. It can also work in general, but fail to match the removals of one pool. Such gaps are in
-`Situation.unintended_gate_gaps`. Both are errors, and come with any commands that pause the rollout instead.
+`Gate.not_found_message` says why. It can also work, but fail to match the removals of one pool. Such gaps
+are in `Situation.unintended_gate_gaps`. Both are errors, with any commands that pause the rollout instead.
 
 If the CLI could not test the policy, or could not read everything that would reveal a gap, that is only a note.
 """
@@ -15,7 +15,7 @@ from guards.core.rollout.rules.pause_commands import pause_commands, pause_remed
 from guards.core.wording import join_truncated
 from guards.shared.remedies import safe_remedy
 from workflows.live.insight import Insight, Level
-from workflows.live.mode import Liveness
+from workflows.live.policy_liveness import Liveness
 from workflows.live.situation import Situation
 
 

@@ -10,7 +10,7 @@ from guards.core.replacements import Replacement
 from workflows.holding.gaps import GateGap
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission_state, is_gate_active
-from workflows.live.mode import Liveness
+from workflows.live.policy_liveness import Liveness
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 

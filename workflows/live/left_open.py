@@ -7,7 +7,7 @@ of these cases that applies decides the notice:
 2. The pool has no soak time, check or hook, so the replacement needs no run.
 3. Only a run or `gate skip` can close it. The notice offers both, and a retry if the successor seems faulty.
 
-No run is active, so what the last run knew comes from `lease_state.progress`, the run state that it saved in the Lease.
+No run is active, so what the last run knew comes from the run state that it saved in the Lease.
 """
 
 from typing import NamedTuple
@@ -59,11 +59,11 @@ def open_replacement_notice(situation: Situation, record: Replacement, submit_re
 
 def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
-    progress = situation.lease_state.run_state
-    if not (progress and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
+    run_state = situation.lease_state.run_state
+    if not (run_state and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
 
-    hosts = progress.freed_hosts.values()
+    hosts = run_state.freed_hosts.values()
     return next((host for host in hosts if host.machine_name in (record.removed_machine_name, record.name)), None)
 
 
@@ -127,7 +127,7 @@ def _workload_fixes(wait: Wait) -> list[Remedy]:
 
 def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:
     """Return what the last run reported about the replacement's workloads, if they did not work."""
-    progress = situation.lease_state.run_state
-    if progress is None or not needs_workload_comparison(situation.poll, record):
+    run_state = situation.lease_state.run_state
+    if run_state is None or not needs_workload_comparison(situation.poll, record):
         return None
-    return next((wait for wait in progress.waits if wait.rule == "workload" and wait.key == record.name), None)
+    return next((wait for wait in run_state.waits if wait.rule == "workload" and wait.key == record.name), None)

@@ -39,8 +39,10 @@ from workflows.live.gaps import GapReader, mark_ungated_pools
 from workflows.live.gate import is_gate_active
 from workflows.live.heartbeats import HeartbeatReader
 from workflows.live.known_waits import with_known_waits
-from workflows.live.mode import DetectedMode, Liveness, PolicyTestResult, check_policy
+from workflows.live.mode import DetectedMode
+from workflows.live.policy_liveness import Liveness, PolicyTestResult, check_policy
 from workflows.live.run import Run, parse_run
+from workflows.live.run_selection import run_label_selector, select_current_run
 from workflows.live.run_view import (
     initial_run_state,
     merge_run_parameters,
@@ -52,11 +54,6 @@ from workflows.live.situation import LeaseHolder, Situation
 
 POLICY_TEST_TTL = timedelta(seconds=30)
 """How long `watch` trusts a dry run that has shown the admission policy to be active."""
-
-
-def run_label_selector(parameters: Parameters) -> str:
-    """Return the label selector for the Cluster's runs."""
-    return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
 
 
 @dataclass
@@ -258,20 +255,3 @@ def _was_run_just_active(now: datetime, holder: LeaseHolder | None, ended_at: da
     if holder and holder.renewed_at and now - holder.renewed_at < LEASE_DURATION:
         return True
     return ended_at is not None and now - ended_at < LEASE_DURATION
-
-
-def select_current_run(runs: Sequence[Run]) -> Run | None:
-    """Return the running run, else the next queued one, else the latest."""
-    active_runs = [run for run in runs if run.is_active]
-    if active_runs:
-        # Prefer a run that has started, then one that is not being stopped, then the oldest.
-        return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown_strategy), run.created_at))
-    return select_latest_run(runs)
-
-
-def select_latest_run(runs: Sequence[Run]) -> Run | None:
-    """Return the newest run that did something, or else the newest of all.
-
-    A run that was stopped in the queue or superseded at once would hide how the rollout really ended.
-    """
-    return max(runs, key=lambda run: (not run.is_no_op, run.created_at), default=None)

@@ -7,8 +7,6 @@ replacement stays open. The retry that takes it back to the earlier spec is said
 `retry_remedies` first asks whether the successor seems faulty, and then whether anything else should be tried before a
 retry. If so, the retry loses its mark `finishes_a_revert`, and becomes one remedy among others in `left_open`. A retry
 that keeps the mark gets a warning of its own from `unfinished_revert_notices`.
-
-The evidence about the last run is in the Lease: `progress` is its saved run state, and `outcome` is how it ended.
 """
 
 from collections.abc import Iterator
@@ -87,15 +85,15 @@ def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
     if record.departures_awaiting_hooks:  # its afterMachine hooks have yet to succeed
         return False
-    outcome = situation.lease_state.last_run
-    if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
+    last_run = situation.lease_state.last_run
+    if last_run and any(cause.key == NO_FAILING_CHECK for cause in last_run.result.causes):
         return True
 
-    progress = situation.lease_state.run_state
-    if progress is None:
+    run_state = situation.lease_state.run_state
+    if run_state is None:
         return False
-    has_timed_wait = any(wait.until for wait in progress.waits)
-    return has_timed_wait and not any(is_failing_check(wait) for wait in progress.waits)
+    has_timed_wait = any(wait.until for wait in run_state.waits)
+    return has_timed_wait and not any(is_failing_check(wait) for wait in run_state.waits)
 
 
 def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:

@@ -11,8 +11,9 @@ from guards.kube.capi.events import REPORTER
 from guards.kube.errors import Forbidden, Malformed
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import Object
-from workflows.live.polling import SituationReader, run_label_selector, select_latest_run
+from workflows.live.polling import SituationReader
 from workflows.live.run import Run, parse_run
+from workflows.live.run_selection import run_label_selector, select_latest_run
 from workflows.live.situation import Situation
 from workflows.status.runs import describe_stored_outcome
 

@@ -36,7 +36,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.gaps import GateGap
-from workflows.live.mode import Liveness
+from workflows.live.policy_liveness import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
