@@ -107,7 +107,7 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     """
     if situation.policy_test_result is None:
         return None
-    turns = plan(poll) if is_gate_active(poll.snapshot) else ()
+    pool_plans = plan(poll) if is_gate_active(poll.snapshot) else ()
     overrides = active_overrides(poll.snapshot)
     records = known_open_replacements(situation)
 
@@ -115,13 +115,13 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     reason = situation.policy_test_result.failure_reason
     if situation.unintended_gate_gaps:  # the policy misses a pool that it should hold
         state = Liveness.DOWN
-        reason = "; ".join(str(fault) for fault in situation.unintended_gate_gaps)
+        reason = "; ".join(str(gap) for gap in situation.unintended_gate_gaps)
 
     return GateStatus(
         state=state,
         reason=reason,
         ungated=tuple(_ungated_pool(gap) for gap in situation.gate_gaps),
-        pending=tuple(_next_removal(poll, turn) for turn in turns),
+        pending=tuple(_next_removal(poll, pool_plan) for pool_plan in pool_plans),
         overrides=tuple(_override_status(override) for override in overrides),
         replacements=tuple(_replacement_status(record) for record in records),
     )
@@ -157,22 +157,22 @@ def _ungated_pool(gap: GateGap) -> UngatedPool:
     return UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.contradicts_config)
 
 
-def _next_removal(poll: Poll, turn: PoolGatePlan) -> NextRemoval:
+def _next_removal(poll: Poll, pool_plan: PoolGatePlan) -> NextRemoval:
     """Describe the removals that the plan allows now or, if there are none, the pending ones and their hold."""
-    removals = turn.removals
-    hold = turn.blocking_finding
-    if turn.allowed_removals:
-        removals = turn.allowed_removals
+    removals = pool_plan.removals
+    hold = pool_plan.blocking_finding
+    if pool_plan.allowed_removals:
+        removals = pool_plan.allowed_removals
         hold = None
 
     names = []
     for removal in removals:
         names += [machine.name for machine in removal.machines]
     return NextRemoval(
-        kind=turn.pool.kind,
-        pool=turn.pool.name,
+        kind=pool_plan.pool.kind,
+        pool=pool_plan.pool.name,
         machines=tuple(names),
-        state=admission_state(poll.snapshot, turn.pool),
+        state=admission_state(poll.snapshot, pool_plan.pool),
         rule=hold.rule if hold else "",
         reason=hold.text_with_remedies if hold else "",
     )

@@ -13,13 +13,13 @@ from workflows.live.situation import Situation
 
 def unclaimed_freed_hosts(situation: Situation) -> list[FreedHost]:
     """Return the recorded hosts that no other Machine has taken since."""
-    progress = situation.lease_state.run_state
-    if progress is None:
+    run_state = situation.lease_state.run_state
+    if run_state is None:
         return []
 
     machine_by_server = {machine.server_name: machine.name for machine in situation.poll.snapshot.machines}
     unclaimed = []
-    for host in progress.freed_hosts.values():
+    for host in run_state.freed_hosts.values():
         current_machine = machine_by_server.get(host.server_name)
         if current_machine is None or current_machine == host.machine_name:  # the old Machine may still be deleting
             unclaimed.append(host)
