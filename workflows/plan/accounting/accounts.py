@@ -23,13 +23,14 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
 from workflows.plan.accounting import appliers, topology
+from workflows.plan.accounting.applier_manifests import find_manifest_doubts
 from workflows.plan.accounting.charts import ChartClassifier
 from workflows.plan.accounting.config_file import classify_config_files
 from workflows.plan.accounting.consumers import ConsumerTracer
 from workflows.plan.accounting.controllers import find_controller_doubts
 from workflows.plan.accounting.differences import find_differences
+from workflows.plan.accounting.file_statuses import classify_by_differences, classify_by_doubts
 from workflows.plan.accounting.kinds import Role, classify_resource, may_affect_machines
 from workflows.plan.accounting.loose import classify_loose_file
 from workflows.plan.accounting.machines import MachineChanges
@@ -46,6 +47,7 @@ from workflows.plan.accounting.model import (
 from workflows.plan.accounting.programs import find_deploy_scripts
 from workflows.plan.accounting.readers import ApplierChange, find_applier_changes
 from workflows.plan.accounting.steering import IMAGE_AUTOMATION_GROUP
+from workflows.plan.accounting.unrendered import unrendered_paths
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.objects import Object
@@ -134,10 +136,10 @@ class ChangeTracer:
         """Yield the entries of the files that have no status yet, and a doubt for any other that does not parse."""
         commits = self.git_range
         programs = cache(partial(find_deploy_scripts, commits))  # it reads every script, and most ranges change none
+        new_problems = commits.after.document_cache.findings_by_path
+        old_problems = commits.before.document_cache.findings_by_path
         for path in commits.changed_files:
-            problems = commits.after.document_cache.findings_by_path.get(
-                path
-            ) or commits.before.document_cache.findings_by_path.get(path)
+            problems = new_problems.get(path) or old_problems.get(path)
             if path not in self._default_accounts:
                 yield from classify_loose_file(commits, path, programs)
             elif problems:
@@ -177,16 +179,15 @@ class ChangeTracer:
         role = classify_resource(difference.latest_object)
         charts = self._chart_classifiers[id(self.git_range.after)]
         if all(map(charts.is_harmless_add_on, difference.object_versions)):
-            self.files_by_application_chart.setdefault(str(difference.latest_object), set()).update(
-                difference.changed_files
-            )
+            chart_files = self.files_by_application_chart.setdefault(str(difference.latest_object), set())
+            chart_files.update(difference.changed_files)
         elif role is Role.MACHINE:
             yield from self.machine_changes.find_doubts(difference)
         elif role is Role.APPLIER:
             rendered_appliers: list[TreeApplier] = []
             for version in difference.object_versions:
                 rendered_appliers += self._appliers_by_manifest.get(version.root.place, ())
-            yield from appliers.find_manifest_doubts(self.git_range, difference, rendered_appliers)
+            yield from find_manifest_doubts(self.git_range, difference, rendered_appliers)
         elif role is Role.UNKNOWN:
             yield doubt_from_diff(difference, f"{difference.change_description}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
@@ -200,9 +201,8 @@ class ChangeTracer:
             # Argo CD's settings name Cluster API in their health checks, so `ConsumerTracer` judges them by key.
             is_argo_cd_config = difference.latest_object.name == ARGO_CD_CONFIG_MAP
             if not is_argo_cd_config and any(map(may_affect_machines, difference.object_versions)):
-                yield doubt_from_diff(
-                    difference, f"{difference.change_description}, and names Cluster API, a provider or a host"
-                )
+                message = f"{difference.change_description}, and names Cluster API, a provider or a host"
+                yield doubt_from_diff(difference, message)
             for tracer, version in existing_versions:
                 yield from tracer.trace_workloads(difference, version)
 
@@ -247,7 +247,7 @@ class ChangeTracer:
         for tree, applier in queue:  # grows by the appliers that these apply, which can form a cycle
             if applier not in visited:
                 visited.add(applier)
-                paths.update(appliers.unrendered_paths(tree, applier, doubt.changed_files))
+                paths.update(unrendered_paths(tree, applier, doubt.changed_files))
                 for manifest in applier.objects:
                     paths.add(manifest.file_path)
                     queue += self._appliers_by_manifest.get(manifest.root.place, ())
@@ -262,9 +262,9 @@ class ChangeTracer:
         """Return the status of each changed file. A doubt overrides every other status of its files."""
         by_path = dict(self._default_accounts)
         for account in (
-            *_accounts_from_differences(self.differences),
+            *classify_by_differences(self.differences),
             *self._accounts_from_dismissed_doubts(),
-            *_accounts_from_doubts(self.doubts, self.git_range),
+            *classify_by_doubts(self.doubts, self.git_range),
         ):
             by_path[account.path] = account
 
@@ -278,10 +278,9 @@ class ChangeTracer:
         machine_files: set[str] = set()
         for difference in self.differences:
             manifest = difference.latest_object
-            is_machine = (
-                classify_resource(manifest) is Role.MACHINE and str(manifest) not in self.files_by_application_chart
-            )
-            if is_machine and difference.applier.is_deployed:
+            is_machine = classify_resource(manifest) is Role.MACHINE
+            is_application = str(manifest) in self.files_by_application_chart
+            if is_machine and not is_application and difference.applier.is_deployed:
                 machine_files |= difference.changed_files
 
         for doubt in self._unrelated_doubts:
@@ -291,30 +290,6 @@ class ChangeTracer:
             for path in paths - machine_files:
                 reason = f"{chart} is not rendered, and is assumed to be an application"
                 yield FileClassification(path, FileStatus.UNRELATED, reason)
-
-
-def _accounts_from_differences(differences: list[ObjectDiff]) -> Iterator[FileClassification]:
-    """Yield a status for each file that changes objects. It is unrelated if they are only applications or data."""
-    changed_objects: dict[str, list[Object]] = {}
-    for difference in differences:
-        for path in difference.changed_files:
-            changed_objects.setdefault(path, []).append(difference.latest_object)
-
-    for path, manifests in changed_objects.items():
-        is_harmless = all(classify_resource(manifest) in (Role.APPLICATION, Role.DATA) for manifest in manifests)
-        kinds = join_truncated(sorted({manifest.kind for manifest in manifests}))
-        status = FileStatus.UNRELATED if is_harmless else FileStatus.UNDERSTOOD
-        yield FileClassification(path, status, f"changes {kinds}")
-
-
-def _accounts_from_doubts(doubts: list[Doubt], commits: GitRange) -> Iterator[FileClassification]:
-    for doubt in reversed(doubts):  # so that a file keeps its first doubt
-        needs_no_prefix = doubt.changed_files == {doubt.subject_name} or doubt.message.startswith(doubt.subject_name)
-        reason = doubt.message if needs_no_prefix else f"{doubt.subject_name}: {doubt.message}"
-        # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
-        # All changed files are then marked as unread.
-        for path in doubt.changed_files or commits.changed_files:
-            yield FileClassification(path, FileStatus.UNREAD, reason)
 
 
 def _index_appliers_by_manifest(commits: GitRange) -> dict[SourceLocation, list[TreeApplier]]:

@@ -5,98 +5,35 @@ Comparing its rendered objects at both commits can miss a change in two ways:
 - It may apply objects that `plan` has never seen, as after a version bump of a remote chart. The result is a `Doubt`.
 - Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `BlindSpot`.
 
-`assess_applier` gets an `ApplierChange`, whose `versions` are the applier at each of the two commits that has it. The
-applier's `manifest` is its own object, such as the Application. `changed_files` are the changed files that it reads,
-and `changed_manifests` are the plain manifests among them, as opposed to patches or values. `changed_upstream_files` may have
-changed the applier's own manifest or its variables. The first case that applies decides:
+In `assess_applier`, the first case that applies decides:
 
 1. Nothing has changed, or only a timing field such as `spec.interval`: there is nothing to report.
 2. A part of the applier is not rendered, and the change can reach that part: a doubt.
 3. An Application that applies hosts is removed, which may delete them: a doubt.
 4. A field that rendering ignores has changed: a doubt if it selects the source or the applier has a chart, and
    otherwise a blind spot.
-
-`find_manifest_doubts` starts from a changed manifest instead, and so covers one from which no applier was rendered.
 """
 
 import os
-from collections.abc import Iterator
-from dataclasses import replace
 
-from workflows.plan.accounting.builds import may_copy_values
-from workflows.plan.accounting.fields import is_path_under, plain_value_at, significant_edits, walk_leaves
+from workflows.plan.accounting.applier_fields import (
+    RENDERED_FIELDS,
+    SOURCE_SELECTING_FIELDS,
+    TIMING_FIELDS,
+)
+from workflows.plan.accounting.fields import is_path_under, plain_value_at, significant_edits
 from workflows.plan.accounting.file_index import has_chart
-from workflows.plan.accounting.model import BlindSpot, Doubt, GitRange, ObjectDiff, Paths, TreeApplier, doubt_from_diff
+from workflows.plan.accounting.kustomize_features import may_copy_values
+from workflows.plan.accounting.model import BlindSpot, Doubt, GitRange
 from workflows.plan.accounting.readers import ApplierChange
-from workflows.verify.appliers.model import Applier, Engine
+from workflows.plan.accounting.unrendered import (
+    unrendered_reason,
+)
+from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.values import FieldPath, format_field_path
-from workflows.verify.kustomize.build import Build
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
-
-def _source_fields(*names: str) -> list[str]:
-    """Return the paths of these fields in an Application, which has either `source` or `sources`."""
-    fields = []
-    for name in names:
-        fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
-    return fields
-
-
-TIMING_FIELDS = (
-    "spec.interval",
-    "spec.retryInterval",
-    "spec.timeout",
-    "spec.dependsOn",
-    "spec.wait",
-    "spec.healthChecks",
-    "spec.healthCheckExprs",
-    "spec.maxHistory",
-    "spec.test",
-    "spec.info",
-    "spec.chart.spec.interval",
-    "spec.revisionHistoryLimit",
-    "spec.syncPolicy.retry",
-    "spec.install.remediation",
-    "spec.upgrade.remediation",
-    "metadata.finalizers",
-)
-"""The fields of an applier or a Flux source that decide when something is applied, but not what."""
-_RENDERED_FIELDS = (
-    "apiVersion",
-    "spec.path",
-    "spec.targetNamespace",
-    "spec.namePrefix",
-    "spec.nameSuffix",
-    "spec.patches",
-    "spec.patchesJson6902",
-    "spec.patchesStrategicMerge",
-    "spec.components",
-    "spec.commonMetadata",
-    "spec.postBuild",
-    "spec.values",
-    "spec.valuesFrom",
-    "spec.releaseName",
-    "spec.chart.spec.valuesFiles",
-    "spec.chart.spec.chart",
-    "spec.prune",
-    "spec.deletionPolicy",
-    *_source_fields("path", "directory.recurse", "directory.include", "directory.exclude"),
-    *_source_fields("helm.valueFiles", "helm.values", "helm.valuesObject", "helm.parameters", "helm.releaseName"),
-    *_source_fields("kustomize.patches", "kustomize.components", "kustomize.namespace", "kustomize.namePrefix"),
-    *_source_fields(
-        "kustomize.nameSuffix", "kustomize.commonLabels", "kustomize.commonAnnotations", "kustomize.replicas"
-    ),
-)
-"""The fields whose effect shows in the rendered objects."""
-_SOURCE_SELECTING_FIELDS = (
-    "spec.sourceRef",
-    "spec.chartRef",
-    "spec.chart",
-    "spec.sourceHydrator",
-    *_source_fields("repoURL", "targetRevision", "ref"),
-)
-"""The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""
 _CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 _MAX_SHOWN_KEYS = 4
 """How much of a field's path a message shows, as in `spec.source.helm.parameters`."""
@@ -135,7 +72,7 @@ def assess_applier(commits: GitRange, change: ApplierChange) -> Doubt | BlindSpo
         )
 
     for path in fields:
-        if not is_path_under(path, _RENDERED_FIELDS):
+        if not is_path_under(path, RENDERED_FIELDS):
             return _assess_unevaluated_field(change, path, concerns_machines=concerns_machines)
     return None
 
@@ -144,7 +81,7 @@ def _assess_unevaluated_field(change: ApplierChange, path: FieldPath, *, concern
     """Return a doubt if the edited field can bring other objects, and otherwise a blind spot."""
     label = change.applier.display_name
     text = f"{format_field_path(path[:_MAX_SHOWN_KEYS])} has changed, and plan does not evaluate that"
-    if is_path_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
+    if is_path_under(path, SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
         return Doubt(
             subject_name=label,
             location=change.location,
@@ -249,120 +186,3 @@ def _has_key_changed(commits: GitRange, path: str, key: str) -> bool:
         return [plain_value_at(document, key) for document in documents if document.at(key)]
 
     return values_in(commits.after) != values_in(commits.before)
-
-
-def unrendered_reason(tree: Tree, applier: Applier) -> str:
-    """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
-    for build in applier.builds:
-        if build.is_rendered_by_plugin:
-            return "a plugin makes its objects"
-        if build.is_chart:
-            reason = _why_chart_is_unrendered(tree, applier, build)
-            if reason:
-                return reason
-        if build.is_partial or _generates_ksops_secrets(build):
-            return "its build has a chart, a generator or a remote part that is not rendered"
-    if applier.external_source_description:
-        return f"not all its sources are rendered ({applier.external_source_description})"
-    return ""
-
-
-def _generates_ksops_secrets(build: Build) -> bool:
-    return any(generator.root.at("secretFrom") for generator in build.ksops_generators)
-
-
-def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
-    """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
-    builds_chart = any(build.is_chart for build in applier.builds)
-    if applier.manifest and (applier.external_source_description or builds_chart):
-        yield applier.manifest.file_path
-
-    for build in applier.builds:
-        if build.is_chart:
-            for folder in _chart_folders(tree, applier, build, changed):
-                if folder:
-                    yield os.path.normpath(f"{folder}/Chart.yaml")
-        elif build.is_rendered_by_plugin:
-            yield build.folder
-        else:
-            for problem in build.findings:
-                if problem.rule == "unread":
-                    yield problem.place.path
-
-
-def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -> Iterator[str | None]:
-    if applier.manifest:
-        yield build.folder
-    else:  # without a manifest, one applier stands for all the charts that nothing refers to
-        for path in changed:
-            yield tree.charts.find_chart_folder(path)
-
-
-def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
-    """Return why the chart's real output is unknown, or "" if it was rendered completely."""
-    if not tree.charts.can_render:
-        return "the chart is rendered only with --helm"
-    if build.is_partial:
-        return "helm cannot render the chart"
-    if applier.manifest is None:
-        return "nothing in this tree shows the values of the chart"
-    if any("fileParameters" in path for path, _ in walk_leaves(applier.manifest.root)):
-        return "fileParameters are not rendered"
-    if build.external_input_description:
-        return f"the output of the chart depends on {build.external_input_description}"
-    return ""
-
-
-def find_manifest_doubts(
-    commits: GitRange, difference: ObjectDiff, rendered_appliers: list[TreeApplier]
-) -> Iterator[Doubt]:
-    """Yield a doubt about a changed Application, ApplicationSet or Flux object whose output is not fully known.
-
-    `rendered_appliers` are the appliers that were rendered from that manifest. `assess_applier` examines their content.
-    """
-    if difference.blind_spot or not rendered_appliers:
-        text = f"{difference.change_description}, and nothing in this tree shows what it applies"
-    elif difference.latest_object.kind == "ApplicationSet" and not _is_application_set_rendered(
-        difference, rendered_appliers
-    ):
-        text = f"{difference.change_description}, and not all that it generates is rendered"
-    else:
-        return
-
-    concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
-    appliers = rendered_appliers or _hypothetical_appliers(commits, difference)
-    yield replace(doubt_from_diff(difference, text), is_always_reported=concerns_machines, unrendered_appliers=appliers)
-
-
-def _is_application_set_rendered(difference: ObjectDiff, rendered_appliers: list[TreeApplier]) -> bool:
-    """Return whether the generated Applications were all rendered, and show the whole change of the ApplicationSet."""
-    for _, applier in rendered_appliers:
-        if _has_unresolved_parameter(applier) or applier.external_source_description:
-            return False
-    if not difference.is_edit:
-        return True
-    # Only these two fields show in the generated Applications.
-    rendered_fields = ("spec.generators", "spec.template")
-    return all(is_path_under(path, rendered_fields) for path in significant_edits(*difference.object_versions))
-
-
-def _has_unresolved_parameter(applier: Applier) -> bool:
-    """Return whether a generated Application still has a placeholder such as `{{name}}` in any field."""
-    return applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
-
-
-def _hypothetical_appliers(commits: GitRange, difference: ObjectDiff) -> list[TreeApplier]:
-    """Return the appliers that a manifest would be if somebody applied it by hand."""
-    appliers = []
-    for manifest in difference.object_versions:
-        namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
-        applier = Applier(
-            display_name=str(manifest),
-            gitops_engine=Engine.UNKNOWN,
-            builds=[],
-            manifest=manifest,
-            default_namespace=namespace,
-            is_deployed=False,
-        )
-        appliers.append((commits.after, applier))
-    return appliers

@@ -9,7 +9,7 @@ its pools elsewhere, and nothing in the chart's name, namespace, values or neigh
 1. The tree applies a pool, and nothing of this applier is unrendered except charts and their values.
 2. The applier's rendered objects are parts of ordinary applications, or data such as ConfigMaps and Secrets.
 3. It shares no namespace, folder or name with a cluster or a provider (`_is_near_machines`).
-4. No name of the release or its charts has a word such as `workers` (`_chart_names`).
+4. No name of the release or its charts has a word such as `workers` (`chart_names`).
 5. There is no hint in its own files (`_chart_texts`), or in what surrounds it (`_surrounding_texts`).
 
 False does not mean that the chart affects machines, only that this cannot be ruled out.
@@ -20,50 +20,26 @@ which is None for a plain folder. Its *parent* is the applier that applies the r
 """
 
 import os
-import re
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.plan.accounting.builds import read_kustomizations
-from workflows.plan.accounting.fields import walk_leaves
-from workflows.plan.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, classify_resource, is_add_on
+from workflows.plan.accounting.chart_hints import MACHINE_HINTS_IN_NAME, has_machine_hint
+from workflows.plan.accounting.chart_releases import (
+    are_only_charts_unrendered,
+    chart_names,
+    target_namespaces,
+    values_of_keys,
+)
+from workflows.plan.accounting.kinds import PROVIDER_NAMESPACES, Role, classify_resource, is_add_on
 from workflows.plan.accounting.model import Paths
-from workflows.verify.appliers.model import Applier, ExternalSource
+from workflows.verify.appliers.model import Applier
 from workflows.verify.configs import find_cluster_entries
 from workflows.verify.files import paths_below
-from workflows.verify.inputs import find_referenced_objects, read_applier_inputs
-from workflows.verify.kustomize.limits import HELM_CHART_KEYS
+from workflows.verify.inputs import read_applier_inputs
 from workflows.verify.objects import Object
 from workflows.verify.rules.topology import TOPOLOGY_PATH
 from workflows.verify.tree import APPLIER_KIND_PATTERN, AppliedObject, Tree, name_of
-from workflows.yamls.located import YamlNode
-
-_MACHINE_HINTS_IN_CONTENT = re.compile(
-    # Names of providers and of host management
-    r"\b(capi|capm3|kubeadm\w*|metal3|ironic|sidero|tinkerbell|kamaji|k0smotron|turtles|bmc|clusterclass)\b"
-    # Keys in Helm values, such as `controlPlane:` or `nodePools:`
-    r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|workers|talos\w*)[\"']?:"
-    # `kubernetesVersion`, or both words with a few separators, as in `k8s: {version`
-    r"|(kubernetes|k8s)[\W_]{0,8}version"
-    # A version that looks like a Kubernetes release, from v1.25 to v1.49
-    r"|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d"
-    r"|kind\W+Namespace\b",
-    re.IGNORECASE,
-)
-"""Matches provider names, typical values of a cluster's chart, and a Namespace manifest, which may contain pools."""
-_MACHINE_HINTS_IN_NAME = re.compile(
-    # `cluster`, except in the names of applications such as `rook-ceph-cluster`
-    r"(?<!ceph-)(?<!redis-)(?<!valkey-)(?<!rabbitmq-)(?<!postgres-)(?<!metrics-)\bclusters?\b"
-    # Words for machines, and short names of providers such as `capv`
-    r"|\b(machines?|nodes|workers|(node|worker)?pools?|hosts|control-?planes?|talos|cap[a-z]|namespaces)\b"
-    # GitOps tools, and unresolved variables
-    r"|\b(argo-?cd|flux2?|fleet|rancher)\b|\{\{|\$\{"
-)
-"""Matches the name of a chart or release that may concern machines.
-
-These are words such as `cluster` (too common in values to count there), GitOps tools, and unresolved variables.
-"""
 
 
 class ChartClassifier:
@@ -74,87 +50,31 @@ class ChartClassifier:
 
     def has_only_application_charts(self, applier: Applier, changed_files: Paths) -> bool:
         """Return whether only charts of the applier are unrendered, and nothing about them points to Cluster API."""
-        if not self._tree_has_pools or not self._are_only_charts_unrendered(applier):
+        if not self._tree_has_pools or not are_only_charts_unrendered(self._tree, applier):
             return False
         if any(classify_resource(resource) not in (Role.APPLICATION, Role.DATA) for resource in applier.objects):
             return False
         if self._is_near_machines(applier):
             return False
-        if any(_MACHINE_HINTS_IN_NAME.search(name) for name in self._chart_names(applier)):
+        if any(MACHINE_HINTS_IN_NAME.search(name) for name in chart_names(self._tree, applier)):
             return False
 
         texts = *self._chart_texts(applier, changed_files), *self._surrounding_texts(applier)
-        return not any(map(_has_machine_hint, texts))
+        return not any(map(has_machine_hint, texts))
 
     def is_harmless_add_on(self, resource: Object) -> bool:
         """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
         if not is_add_on(resource) or not self._tree_has_pools:
             return False
-        if _MACHINE_HINTS_IN_NAME.search(resource.root.text("spec", "chartName")):
+        if MACHINE_HINTS_IN_NAME.search(resource.root.text("spec", "chartName")):
             return False
 
         keys = "chartName", "repoURL", "namespace", "valuesTemplate"
-        return not any(_has_machine_hint(resource.root.text("spec", key)) for key in keys)
-
-    def _are_only_charts_unrendered(self, applier: Applier) -> bool:
-        """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
-        if applier.manifest and not applier.is_deployed and not applier.builds:
-            # Nothing applies this release, so its sources were not read and only its manifest can tell.
-            return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
-
-        unrendered_parts = self._unrendered_parts(applier)
-        if not all(part.is_chart or part.is_helm_values for part in unrendered_parts):
-            return False
-        # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
-        known_reasons = [part.description for part in unrendered_parts]
-        if applier.external_source_description and applier.external_source_description not in known_reasons:
-            return False
-
-        if self._may_build_any_object(applier):
-            return False
-
-        return (
-            any(part.is_chart for part in unrendered_parts)
-            or any(build.is_chart for build in applier.builds)
-            or any(self._kustomize_charts(applier))
-        )
-
-    def _unrendered_parts(self, applier: Applier) -> list[ExternalSource]:
-        release = applier.manifest
-        if release is None:
-            return []
-        return [part for part in self._tree.external_sources if part.referrer.root.place == release.root.place]
-
-    def _may_build_any_object(self, applier: Applier) -> bool:
-        """Return whether a build takes objects from a plugin, a remote source or a generator program."""
-        for build in applier.builds:
-            kustomizations = read_kustomizations(self._tree, build)
-            has_generator = any(kustomization.at("generators") for _, kustomization in kustomizations)
-            if build.is_rendered_by_plugin or build.has_remote_source or has_generator:
-                return True
-        return False
-
-    def _kustomizations(self, applier: Applier) -> Iterator[YamlNode]:
-        for build in applier.builds:
-            yield from (kustomization for _, kustomization in read_kustomizations(self._tree, build))
-
-    def _kustomize_charts(self, applier: Applier) -> Iterator[YamlNode]:
-        """Yield the kustomization entries that add objects which were not rendered, such as those of `helmCharts`."""
-        for kustomization in self._kustomizations(applier):
-            for key in HELM_CHART_KEYS:
-                yield from kustomization.items(key)
-
-    def _target_namespaces(self, applier: Applier) -> set[str]:
-        """Return the namespaces into which the applier may install a chart."""
-        namespaces = {kustomization.text("namespace") for kustomization in self._kustomizations(applier)}
-        namespaces.update(chart.text("namespace") for chart in self._kustomize_charts(applier))
-        namespaces.add(applier.default_namespace)
-        namespaces.discard("")
-        return namespaces or {"default"}
+        return not any(has_machine_hint(resource.root.text("spec", key)) for key in keys)
 
     def _is_near_machines(self, applier: Applier) -> bool:
         """Return whether the applier shares a namespace, a folder or its name with a cluster or a provider."""
-        namespaces = self._target_namespaces(applier)
+        namespaces = target_namespaces(self._tree, applier)
 
         if applier.manifest:
             namespaces.add(applier.manifest.namespace)
@@ -170,31 +90,6 @@ class ChartClassifier:
             if namespace in self._machine_namespaces or PROVIDER_NAMESPACES.fullmatch(namespace):
                 return True
         return False
-
-    def _chart_names(self, applier: Applier) -> Iterator[str]:
-        """Yield the names of the release, of its charts and of their dependencies."""
-        for entry in self._kustomize_charts(applier):
-            yield entry.text("name") or entry.text("chartName")
-        if applier.manifest:
-            yield applier.manifest.name
-            yield from self._charts_of_release(applier.manifest)
-
-        _, text_by_path = read_applier_inputs(self._tree, applier)
-        for path in text_by_path:
-            if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
-                for chart in self._tree.document_cache.read_documents(path) or ():
-                    yield chart.text("name")
-                    for dependency in chart.items("dependencies"):
-                        yield dependency.text("name")
-
-    def _charts_of_release(self, release: Object) -> Iterator[str]:
-        """Yield the names of the charts that a HelmRelease or an Application installs."""
-        yield from _values_of_keys(release, "chart")
-        for source in find_referenced_objects(self._tree, release):
-            # With these two kinds, the chart is named by the source and not by the release.
-            if source.kind in ("OCIRepository", "HelmChart"):
-                name_in_url = os.path.basename(source.root.text("spec", "url"))
-                yield source.root.text("spec", "chart") or name_in_url
 
     def _chart_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
         """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
@@ -269,7 +164,7 @@ class ChartClassifier:
             namespaces.add(resource.namespace or applier.default_namespace or "default")
             # A chart may install the class of a Cluster, or the server of an ExtensionConfig.
             if resource.kind in ("Cluster", "ExtensionConfig"):
-                namespaces.update(_values_of_keys(resource, "namespace", "classNamespace"))
+                namespaces.update(values_of_keys(resource, "namespace", "classNamespace"))
             for build in applier.builds:
                 # The pool takes variables from an object that the repository lacks. A chart in the applier's
                 # namespace could create that object.
@@ -286,15 +181,3 @@ def _release_text(release: Object, spec: object, referenced_objects: Iterable[ob
 def _searchable_text(path: str, text: str) -> str:
     """Return a file's text without the kind of a kustomization.yaml, which would be mistaken for a Flux object."""
     return text.replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text
-
-
-def _values_of_keys(resource: Object, *keys: str) -> Iterator[str]:
-    """Yield the values that these keys have at any depth of the object."""
-    for path, value in walk_leaves(resource.root):
-        if path[-1] in keys:
-            yield str(value)
-
-
-def _has_machine_hint(text: str) -> bool:
-    patterns = MACHINE_KEYWORDS, _MACHINE_HINTS_IN_CONTENT, APPLIER_KIND_PATTERN
-    return any(pattern.search(text) for pattern in patterns)

@@ -7,10 +7,6 @@ consumer if one of its strings equals the changed object's name.
 A consumer that `plan` has rendered becomes a new `ObjectDiff`, which the caller follows in turn. An Application or Flux
 object whose output is unknown becomes a `Doubt`.
 
-A `ObjectDiff` is an object that is added, removed or edited, or that may be. Its *blind spot*, if it has one, says why
-the object may change in more than its manifests show. Its `verb` words the change for messages. An `AppliedObject` is
-the pair of an applier and one of its objects.
-
 The caller has one tracer for each end of the git range. It asks each one whose tree has the changed object:
 
 1. `trace_workloads`: is the object part of a program, such as a Job, that may act on machines?
@@ -21,7 +17,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting import steering
-from workflows.plan.accounting.appliers import TIMING_FIELDS, applies_machines, unrendered_reason
+from workflows.plan.accounting.applier_fields import TIMING_FIELDS
+from workflows.plan.accounting.appliers import applies_machines
 from workflows.plan.accounting.dependencies import (
     affects_consumer,
     changed_data_keys,
@@ -32,6 +29,7 @@ from workflows.plan.accounting.dependencies import (
 )
 from workflows.plan.accounting.fields import is_path_under, significant_edits
 from workflows.plan.accounting.file_index import has_chart
+from workflows.plan.accounting.indirect_changes import describe_cause, possible_difference, without_hash_suffix
 from workflows.plan.accounting.kinds import Role, classify_resource, may_affect_machines
 from workflows.plan.accounting.mentions import (
     MentionIndex,
@@ -40,11 +38,12 @@ from workflows.plan.accounting.mentions import (
     mentioned_names,
     name_and_aliases,
 )
-from workflows.plan.accounting.model import BlindSpot, Doubt, ObjectDiff, doubt_from_diff, namespace_of
+from workflows.plan.accounting.model import Doubt, ObjectDiff, doubt_from_diff, namespace_of
+from workflows.plan.accounting.namespaces import find_namespace_doubts
 from workflows.plan.accounting.readers import value_references
+from workflows.plan.accounting.unrendered import unrendered_reason
 from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.verify.appliers.model import Applier, Engine
-from workflows.verify.kustomize.generators import HASH_SUFFIX
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.tree import AppliedObject, Tree, name_of
 
@@ -68,10 +67,10 @@ class ConsumerTracer:
         """
         _, changed_object = applied
         if changed_object.kind == "Namespace":
-            yield from self._follow_namespace(difference)
+            yield from find_namespace_doubts(self._tree, difference)
         elif changed_object.group == steering.IMAGE_AUTOMATION_GROUP:
             for target in steering.find_image_targets(self._tree, changed_object):
-                yield _possible_difference(difference, target)
+                yield possible_difference(difference, target)
         elif classify_resource(changed_object) is Role.SOURCE:
             yield from self._follow_source(difference, changed_object)
         else:
@@ -86,14 +85,14 @@ class ConsumerTracer:
         _, changed_object = applied
         for workload in self._find_affected_workloads(applied):
             for target in steering.find_workload_targets(self._tree, workload):
-                yield _possible_difference(difference, target)
+                yield possible_difference(difference, target)
             if workload is applied and may_affect_machines(changed_object):
                 continue  # the caller has already reported this workload
             part = self._find_part_mentioning_machines(workload)
             if part:
                 text = f"{difference.change_description}, and is used with {part}, which names Cluster API or a host"
                 _, manifest = workload
-                doubt = doubt_from_diff(difference, _without_hash_suffix(text))
+                doubt = doubt_from_diff(difference, without_hash_suffix(text))
                 yield replace(doubt, affected_object=manifest)
 
     def _find_affected_workloads(self, applied: AppliedObject) -> list[AppliedObject]:
@@ -116,33 +115,6 @@ class ConsumerTracer:
                 return part
         return None
 
-    def _follow_namespace(self, difference: ObjectDiff) -> Effects:
-        """Yield doubts about the hosts, unknown objects and appliers that a removed Namespace may delete.
-
-        The rule `teardown` judges the Clusters and pools of a Namespace that is removed.
-        """
-        namespace = difference.latest_object.name
-        doubt = doubt_from_diff(difference, "is removed, and may take its objects along")
-        for applier, resource in self._tree.applied_objects:
-            if namespace_of((applier, resource)) != namespace:
-                continue
-            if resource.is_host or classify_resource(resource) is Role.UNKNOWN:
-                yield replace(doubt, affected_object=resource, is_always_reported=resource.is_host)
-
-        for applier in self._tree.appliers:
-            if applier.manifest is None:
-                continue
-            # An applier that is deleted may prune its objects in any namespace.
-            loses_machines = applier.manifest.namespace == namespace and applies_machines(applier)
-            is_inside = namespace in (applier.default_namespace, applier.manifest.namespace)
-            if loses_machines or (is_inside and unrendered_reason(self._tree, applier)):
-                yield replace(
-                    doubt,
-                    affected_object=applier.manifest,
-                    is_always_reported=loses_machines,
-                    unrendered_appliers=[(self._tree, applier)],
-                )
-
     def _follow_source(self, difference: ObjectDiff, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
         is_visible_edit = difference.is_edit and not difference.blind_spot
@@ -155,15 +127,15 @@ class ConsumerTracer:
             doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
             yield replace(doubt, is_always_reported=applies_machines(applier))
 
+        forwarding_roles = (Role.SOURCE, Role.UNKNOWN)  # a HelmChart, for example, passes the change on
         consumers = [
             (owner, consumer)
             for owner, consumer in self._index.objects_by_mention.get(source.name, ())
-            if classify_resource(consumer)
-            in (Role.SOURCE, Role.UNKNOWN)  # such as a HelmChart, which passes the change on
+            if classify_resource(consumer) in forwarding_roles
         ]
         for owner, consumer in consumers:
             if consumer.key != source.key:
-                yield _possible_difference(difference, (owner, consumer))
+                yield possible_difference(difference, (owner, consumer))
 
         if is_visible_edit and not (appliers or consumers):
             yield doubt_from_diff(difference, "has changed, and nothing in this tree shows what uses it")
@@ -180,12 +152,10 @@ class ConsumerTracer:
         yield from self._follow_mentions(difference, applied, keys)
         if keys is not None:
             yield from self._follow_variables(difference, keys)
-        if self._index.has_unrendered_manifests and name_and_aliases(changed_object).isdisjoint(
-            self._index.all_mentioned_names
-        ):
-            yield doubt_from_diff(
-                difference, f"{difference.change_description}, and manifests that are not rendered may use it"
-            )
+        names = name_and_aliases(changed_object)
+        if self._index.has_unrendered_manifests and names.isdisjoint(self._index.all_mentioned_names):
+            message = f"{difference.change_description}, and manifests that are not rendered may use it"
+            yield doubt_from_diff(difference, message)
 
     def _follow_mentions(self, difference: ObjectDiff, applied: AppliedObject, keys: set[str] | None) -> Effects:
         """Yield the effects on the appliers and objects that name the changed ConfigMap or Secret."""
@@ -197,13 +167,13 @@ class ConsumerTracer:
         for consumer in find_entries_by_names(self._index.objects_by_mention, names):
             _, consumer_object = consumer
             if consumer_object is not changed_object and affects_consumer(difference, applied, consumer):
-                yield _possible_difference(difference, consumer)
+                yield possible_difference(difference, consumer)
 
     def _follow_variables(self, difference: ObjectDiff, keys: set[str]) -> Effects:
         """Yield the objects that use a changed key as a variable, which a Kustomization outside this tree may fill."""
         for consumer, text in self._index.objects_with_variables:
             if uses_variables(text, keys):
-                yield _possible_difference(difference, consumer)
+                yield possible_difference(difference, consumer)
 
     def _follow_into_applier(
         self, difference: ObjectDiff, applied: AppliedObject, applier: Applier, keys: set[str] | None
@@ -234,7 +204,7 @@ class ConsumerTracer:
             is_rendered = not difference.blind_spot and is_rendered_with(source, changed_object)
             if not has_chart(applier):
                 for consumer in find_variable_users(applier, keys, is_substituted=is_rendered):
-                    yield _possible_difference(difference, (applier, consumer))
+                    yield possible_difference(difference, (applier, consumer))
             elif not is_rendered:
                 yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
 
@@ -250,7 +220,7 @@ class ConsumerTracer:
     def _applier_doubt(self, difference: ObjectDiff, applier: Applier, reason: str) -> Doubt:
         """Return a doubt such as "its ConfigMap versions has changed, <reason>"."""
         assert applier.manifest
-        text = f"its {_describe_cause(difference)}, {reason}"
+        text = f"its {describe_cause(difference)}, {reason}"
         return Doubt(
             subject_name=applier.display_name,
             location=applier.manifest.place(),
@@ -293,26 +263,3 @@ def _configures_argo_cd(changed_object: Object, keys: set[str] | None) -> bool:
 
 def _are_health_checks(keys: set[str] | None) -> bool:
     return keys is not None and all(key.startswith("resource.customizations.health.") for key in keys)
-
-
-def _describe_cause(difference: ObjectDiff) -> str:
-    verb = "may have changed" if difference.blind_spot else difference.change_description
-    return _without_hash_suffix(f"{difference.latest_object} {verb}")
-
-
-def _without_hash_suffix(text: str) -> str:
-    """Remove the placeholder for the hash that kustomize appends to a generated name."""
-    return text.replace(HASH_SUFFIX, "")
-
-
-def _possible_difference(difference: ObjectDiff, consumer: AppliedObject) -> ObjectDiff:
-    """Return a difference that says that `consumer` may change although its manifest does not."""
-    blind_spot = difference.blind_spot
-    if blind_spot is None:
-        blind_spot = BlindSpot(
-            subject_name=_without_hash_suffix(str(difference.latest_object)),
-            location=difference.latest_object.place(),
-            message=f"{difference.change_description}, and plan does not evaluate what that does to its users",
-            changed_files=difference.changed_files,
-        )
-    return ObjectDiff(after=consumer, before=consumer, changed_files=difference.changed_files, blind_spot=blind_spot)

@@ -22,35 +22,35 @@ from workflows.verify.tree import ObjectChange, Tree
 def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
     for pair in pair_with_base_objects(after, before):
-        (_, item), (_, old) = pair
+        (_, new), (_, old) = pair
         if old.is_pool or old.is_kind(CLUSTER):
-            for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
-                yield replace(doubt, cluster_key=cluster_key_of(after, pair.after), is_always_reported=True), [item]
+            for doubt in (*_possible_rollouts(pair), *_possible_rejections(new, old)):
+                yield replace(doubt, cluster_key=cluster_key_of(after, pair.after), is_always_reported=True), [new]
 
 
 def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
     """Yield a doubt for each edited field that may replace machines, unless another field certainly does."""
     if pair.field_paths_with_effect(Effect.REPLACES):  # the rollout is certain
         return
-    (_, item), (_, old) = pair
-    consequences = pair.consequences if item.is_pool else find_resume_effects(item, old)
+    (_, new), (_, old) = pair
+    consequences = pair.consequences if new.is_pool else find_resume_effects(new, old)
     for consequence in consequences:
         if consequence.effect is Effect.MAY_REPLACE:
-            location = item.place(*consequence.field_path)
+            location = new.place(*consequence.field_path)
             yield Doubt(
-                subject_name=str(item), location=location, message=consequence.description, changed_files=frozenset()
+                subject_name=str(new), location=location, message=consequence.description, changed_files=frozenset()
             )
 
 
-def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
+def _possible_rejections(new: Object, old: Object) -> Iterator[Doubt]:
     """Yield a doubt for each edit that a webhook may reject."""
-    if any(check_moved_fields(item)):  # a rule reports the fields of another API version
+    if any(check_moved_fields(new)):  # a rule reports the fields of another API version
         return
-    for objection in find_admission_violations(item, old):
-        if not objection.is_certain:
-            finding = report_admission_violation(item, objection)
+    for violation in find_admission_violations(new, old):
+        if not violation.is_certain:
+            finding = report_admission_violation(new, violation)
             yield Doubt(
-                subject_name=str(item),
+                subject_name=str(new),
                 location=finding.place,
                 message=finding.description,
                 changed_files=frozenset(),
