@@ -21,13 +21,9 @@ from guards.shared.rules import RuleId
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import NodeHold
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import (
-    UNGUARDED_RULE,
-    StorageQuestion,
-    UnguardedVolumes,
-    VolumePolicy,
-    holds_rollout,
-)
+from guards.storage.unguarded.decision import holds_rollout
+from guards.storage.unguarded.model import StorageQuestion, UnguardedVolumes
+from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 
 

@@ -93,6 +93,7 @@ class Connection(Channel):
         await self.__connect__()
 
     async def _create_connection(self) -> H2Protocol:
+        """Override the private hook with which grpclib connects and reconnects, so that it works only once."""
         if self._opened:
             raise RequestNotSent("the connection was lost")
         self._opened = True

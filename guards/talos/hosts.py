@@ -40,35 +40,33 @@ class HostClient(TalosClient):
 
         async def require_same_boot(connection: Connection) -> None:
             answer = await query_installation(connection)
-            is_same_installation = (answer.host_uuid, answer.node_identity) == (
-                expected.host_uuid,
-                expected.node_identity,
-            )
+            is_same_host = answer.host_uuid == expected.host_uuid
+            is_same_installation = is_same_host and answer.node_identity == expected.node_identity
             if not is_same_installation or not answer.is_same_boot(expected.boot_time):
                 raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
 
         return self._channel(expected.address, expected.talos_version, require_same_boot)
 
     async def _identify_all(
-        self, addresses: Mapping[str, Sequence[str]], tls: SSLContext
+        self, addresses: Mapping[str, Sequence[str]], ssl_context: SSLContext
     ) -> dict[str, list[TalosInstallation | FailedQuery]]:
         tasks = {}
         for host, candidates in addresses.items():
             distinct_addresses = dict.fromkeys(candidates)
             ips = filter(is_ip, distinct_addresses)
-            tasks[host] = [asyncio.create_task(self._identify(address, tls)) for address in ips]
+            tasks[host] = [asyncio.create_task(self._identify(address, ssl_context)) for address in ips]
 
         answers = {}
         for host, host_tasks in tasks.items():
             answers[host] = [await task for task in host_tasks]
         return answers
 
-    async def _identify(self, address: str, tls: SSLContext) -> TalosInstallation | FailedQuery:
+    async def _identify(self, address: str, ssl_context: SSLContext) -> TalosInstallation | FailedQuery:
         async def ask(connection: Connection) -> TalosInstallation:
             await connection.open()
             return await query_installation(connection)
 
-        async with Connection(address, self._port, tls, self._limits) as connection:
+        async with Connection(address, self._port, ssl_context, self._limits) as connection:
             try:
                 return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
             except Exception as error:

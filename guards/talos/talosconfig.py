@@ -25,7 +25,7 @@ _MAX_ROLE_CHARS = 60
 
 @dataclass(frozen=True, slots=True)
 class TalosLogin:
-    """The client credential and TLS context from a valid talosconfig. Only `tls` holds the private key."""
+    """The client credential and TLS context from a valid talosconfig. Only `ssl_context` holds the private key."""
 
     credential: Credential
     ssl_context: ssl.SSLContext

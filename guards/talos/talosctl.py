@@ -4,9 +4,9 @@
         rejection = talosctl.find_rejection(BaseConfig("worker", "v1.9"), patches)
 
 This generates the base configuration (`talosctl gen config`), applies the patches (`machineconfig patch`), and checks
-the result (`validate`). There are three outcomes: None if it is valid, a `PatchRejection` if it is not, and the exception
-`TalosctlUnavailable` if talosctl gives no verdict. A rejection's message can quote secrets, so show it only through
-`causes.describe_rejection`.
+the result (`validate`). There are three outcomes: None if it is valid, a `PatchRejection` if it is not, and the
+exception `TalosctlUnavailable` if talosctl gives no verdict. A rejection's message can quote secrets, so show it only
+through `causes.describe_rejection`.
 """
 
 import os

@@ -3,11 +3,11 @@
 Pods do not survive a drain, so the baseline lists their owners. For each owner it records how many pods are
 Ready, and which of the Node's labels and resources they need.
 
-What is expected afterwards depends on the owner, and `Workload.ready` holds the number of pods:
+What is expected afterwards depends on the owner, and `Workload.required_ready_count` holds the number of pods:
 
 - A Job, or another owner whose pod is not recreated, needs only the Node's labels and resources.
 - A DaemonSet needs one pod on the successor, unless it selects only the old Node.
-- Any other owner needs as many working pods as it has now. `Workload.broken` counts those that already do not work.
+- Any other owner needs as many working pods as it has now.
 """
 
 from dataclasses import replace
@@ -72,9 +72,8 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     for pod in pods:
         needs |= pod.node_requirements
 
-    pod = max(
-        pods, key=lambda pod: pod.is_recreated_on_eviction
-    )  # prefer a long-running pod to one that only does a job
+    # Prefer a long-running pod to one that only does a job.
+    pod = max(pods, key=lambda pod: pod.is_recreated_on_eviction)
     owner = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
     owner = _with_needs(owner, needs, node)
     if not pod.is_recreated_on_eviction:
@@ -105,9 +104,8 @@ def _build_controller_workload(
     if controller.kind == DAEMON_SET:
         # Kubernetes replaces the node affinity of a DaemonSet's pod, so only the template has the original.
         needs |= controller.node_requirements
-        is_for_this_node_only = controller.node_requirements.selects_node_by_name(node.name) or _is_tied_to_node(
-            node, needs
-        )
+        selects_by_name = controller.node_requirements.selects_node_by_name(node.name)
+        is_for_this_node_only = selects_by_name or _is_tied_to_node(node, needs)
         ready = 0 if is_for_this_node_only else 1  # the number of its pods that the successor must have
         broken = 0
     else:

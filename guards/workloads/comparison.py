@@ -22,7 +22,7 @@ from itertools import islice
 
 from guards.core.workloads import BaselineComparison, Regression, Workload, WorkloadBaseline
 from guards.shared.preconditions import is_waived
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller

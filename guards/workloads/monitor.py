@@ -28,7 +28,7 @@ from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.parameters import Parameters
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.reader import WorkloadReader

@@ -4,7 +4,7 @@ from copy import deepcopy
 from datetime import UTC, datetime, timedelta
 
 from guards.core.workloads import BaselineComparison
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.reader import WorkloadReader

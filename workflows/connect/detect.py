@@ -14,7 +14,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.signs import MARKER_KINDS, namespace_with_data
 from workflows.connect.volumes import NEW_CONFIG_POLICY, VolumeQuestion, VolumeSurvey, survey_volumes
 

@@ -17,7 +17,8 @@ from guards.shared.preconditions import is_waived
 from guards.shared.remedies import Remedy
 from guards.storage.copies import copies_of
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import UNGUARDED_RULE, VolumePolicy, holds_rollout
+from guards.storage.unguarded.decision import holds_rollout
+from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy
 from guards.storage.unguarded.reading import read_inventory
 from workflows.site import Cluster, Site
 

@@ -22,7 +22,7 @@ from guards.kube.ports import Object
 from guards.shared.resources import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
-from guards.storage.rook import noout, operator, purge, successor
+from guards.storage.rook import missing_osds, noout, operator, osd_capacity, purge, successor
 from guards.storage.rook.evidence import find_removal_risk, read_osd_map
 from guards.storage.rook.maps import Osd, parse_osd_map
 from guards.storage.rook.objects import (
@@ -109,7 +109,7 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
     osds = read_osd_map(toolbox, recorded.fsid).find_osds(recorded.osds)
     missing = [osd for osd in osds if not _is_back(toolbox, osd)]
     if missing:
-        raise successor.missing_osds_refusal(_read_successor(call), missing, call.hook_values["node"])
+        raise missing_osds.missing_osds_refusal(_read_successor(call), missing, call.hook_values["node"])
 
 
 def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
@@ -124,7 +124,7 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     recorded = _parse_record(record)
     new_node = _read_successor(call)
     current_map = read_osd_map(open_toolbox(call), recorded.fsid)
-    osd_count = successor.measure_capacity(new_node, current_map, recorded)
+    osd_count = osd_capacity.measure_capacity(new_node, current_map, recorded)
 
     # The prepare job explains only a missing Deployment. One that exists has its own remedies.
     lacks_deployment = len(new_node.local_deployments) < osd_count.expected_count

@@ -1,35 +1,22 @@
-"""The cause of a question about volumes, and the lines of `rollout.yaml` that answer it.
+"""Describe volumes whose data a rollout could wipe, and propose the lines of rollout.yaml that account for them.
 
-A `StorageQuestion` is a group of volumes of which rollout.yaml does not say how they survive a rollout. Only the user knows
-the answer, so each remedy pairs a line with the condition under which it is right, for example:
+Only the user knows how the data survives, so each remedy pairs a line with the condition under which it is right:
 
     if the data is outside the machines, add `- {driver: "nfs", data: external}` to the cluster's `volumes`
 
-A *line* belongs under `volumes`, and selects volumes by driver or StorageClass. An *entry* belongs under `storage`,
-and names a storage system such as Rook. The `policy` has the lines (`declarations`) and entries that exist already.
-
-A question's `volumes` are those that nothing accounts for. The proposed line may match others too, so `selected` has
-all that it would decide. A question without volumes is about a storage system itself. A volume is *node-local* if it
-is tied to a known Node, and *unplaced* if its data is on a machine that cannot be identified.
-
-`describe_question` and `question_remedies` write the finding for a whole group. `describe_local_volume` and
-`local_volume_remedies` write the one for a single node-local volume, which holds only its own machine.
+The advice is either for a `StorageQuestion`, which is a group of volumes or a storage system, or for a single
+node-local volume.
 """
 
 import json
 
 from guards.shared.remedies import Remedy, Risk, safe_remedy
-from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
+from guards.shared.storage import StorageKind
 from guards.shared.text import printable
-from guards.storage.unguarded.decision import (
-    CLAIM_WAIVER_PREFIX,
-    UNGUARDED_RULE,
-    BoundVolume,
-    StorageQuestion,
-    VolumePolicy,
-    VolumeSelector,
-)
 from guards.storage.unguarded.drivers import DataLocation
+from guards.storage.unguarded.instructions import entry_instruction, line_instruction, waiver_instruction
+from guards.storage.unguarded.model import BoundVolume, StorageQuestion
+from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
 
 MAX_NAMED_CLAIMS = 20
 """How many claims a remedy names. A run stores its remedies in the Lease."""
@@ -78,16 +65,16 @@ def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[
             safe_remedy("bring back the Node or the pod of each such claim, or delete a claim whose data is gone")
         )
     if backend.storage_kind:
-        remedies.append(safe_remedy(_entry_instruction(backend.storage_kind, backend.namespace)))
+        remedies.append(safe_remedy(entry_instruction(backend.storage_kind, backend.namespace)))
     elif question.is_node_local and not has_postgres_entry:
-        add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
+        add_entry = entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
         remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
 
     if _can_be_external(question):
         remedies.append(_external_remedy(question.selector))
     remedies.append(_check_remedy(question, policy))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
-        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
     remedies += [Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)]
     return tuple(remedies)
@@ -111,7 +98,7 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
         remedies.append(_external_remedy(selector))
     if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
         copies = "the application's own copies of every claim of its class"
-        add_line = _line_instruction(bound.class_selector, "check: NAME")
+        add_line = line_instruction(bound.class_selector, "check: NAME")
         remedies.append(safe_remedy(f"if your check NAME waits for {copies}, {add_line}"))
     return tuple(remedies)
 
@@ -126,7 +113,7 @@ def _can_be_external(question: StorageQuestion) -> bool:
 
 
 def _external_remedy(selector: VolumeSelector) -> Remedy:
-    return safe_remedy(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
+    return safe_remedy(f"if the data is outside the machines, {line_instruction(selector, 'data: external')}")
 
 
 def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
@@ -140,7 +127,7 @@ def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
         # The check of a storage system passes with a single replica, so no check is proposed for a class.
         copies = f"the application's own copies of {_format_claim_count(question)}"
 
-    add_line = _line_instruction(question.selector, f"check: {check}")
+    add_line = line_instruction(question.selector, f"check: {check}")
     return safe_remedy(f"if your check {check} waits for {copies}, {add_line}")
 
 
@@ -151,15 +138,15 @@ def _data_loss_options(question: StorageQuestion) -> list[str]:
     without the claims that it gives up.
     """
     if not question.volumes:
-        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         return [f"if it has no data on the machines that you need, {waive}"]
 
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
 
-    disposable = _line_instruction(question.selector, "data: disposable")
+    disposable = line_instruction(question.selector, "data: disposable")
     all_claims = f"{_format_claim_count(question)} ({_format_claim_names(question)})"
     return [
-        f"if one claim {condition}, {_waiver_instruction(_single_claim_waiver(question))}",
+        f"if one claim {condition}, {waiver_instruction(_single_claim_waiver(question))}",
         f"if {all_claims} and all future ones may be lost, {disposable}",
     ]
 
@@ -187,30 +174,6 @@ def _format_claim_names(question: StorageQuestion) -> str:
     if others := question.selected_volumes[MAX_NAMED_CLAIMS:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
-
-
-def _waiver_instruction(waiver: str) -> str:
-    return f"add {waiver} to preconditions.waive"
-
-
-def _entry_instruction(kind: StorageKind, namespace: str) -> str:
-    """Return the instruction to add a `storage` entry for this system."""
-    namespace_field = "" if namespace == DEFAULT_NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
-    line = f"- {{kind: {kind}{namespace_field}, disks: wiped}}"
-    return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
-
-
-def _line_instruction(selector: VolumeSelector, answer: str) -> str:
-    """Return the instruction to add a line to `volumes`, with an `answer` such as `data: external`.
-
-    Names are quoted, because YAML would read `no` or `2024` as another type.
-    """
-    fields = []
-    if selector.driver is not None:
-        fields.append(f"driver: {json.dumps(selector.driver)}")
-    if selector.storage_class is not None:
-        fields.append(f"storageClass: {json.dumps(selector.storage_class)}")
-    return f"add `- {{{', '.join(fields)}, {answer}}}` to the cluster's `volumes`"
 
 
 def _describe_selector(selector: VolumeSelector) -> str:

@@ -1,7 +1,8 @@
 """What a PersistentVolume shows about where its data is. A driver that is not listed here is unknown.
 
-The result is a `StorageBackend`, which says whether the data is on the cluster's machines, where a rollout can wipe it. For
-most drivers the name is enough. Ceph and NFS can be served from inside or outside the cluster, so they need more facts.
+The result is a `StorageBackend`, which says whether the data is on the cluster's machines, where a rollout can wipe it.
+For most drivers the name is enough. Ceph and NFS can be served from inside or outside the cluster, so they
+need more facts.
 
 Two parts of `rollout.yaml` can *cover* a volume. An *entry* under `storage` names a Rook, Longhorn or LINSTOR system.
 A *line* of `volumes` makes a statement about the volumes that it selects, such as `data: external`.

@@ -18,8 +18,10 @@ from guards.kube.fields import get_bool, get_str
 from guards.storage.affinity import Node
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
 from guards.storage.rook.operator import OPERATOR_SELECTOR
-from guards.storage.unguarded.decision import BoundVolume, UnguardedVolumes, VolumePolicy, classify_volumes
+from guards.storage.unguarded.decision import classify_volumes
 from guards.storage.unguarded.drivers import CephLocations, DataLocation, StorageBackend, identify_backend, is_ceph
+from guards.storage.unguarded.model import BoundVolume, UnguardedVolumes
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.signs import find_undeclared_systems
 from guards.storage.unguarded.systems import find_system_questions
 from guards.storage.volumes import (
@@ -111,8 +113,8 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     for volume in volumes:
         backend = identify_backend(volume.source, addresses, cephs)
         data_nodes = frozenset(volume_nodes[volume.name])
-        is_located = not data_nodes.isdisjoint(node_names)
-        bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_located))
+        is_on_existing_node = not data_nodes.isdisjoint(node_names)
+        bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_on_existing_node))
     return bound_volumes
 
 

@@ -11,8 +11,8 @@ from guards.kube.fields import get_bool, get_str
 from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.rook.objects import OSD_SELECTOR
-from guards.storage.unguarded.decision import VolumePolicy
 from guards.storage.unguarded.drivers import StorageBackend, backend_of_system
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.volumes import POD
 
 MARKER_KINDS = {

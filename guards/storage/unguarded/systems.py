@@ -1,16 +1,17 @@
 """Decide which storage systems on the machines need an answer for data that has no bound volume. No I/O.
 
 For example, a Ceph that serves only buckets has no PersistentVolume, yet a rollout would wipe its disks. If
-rollout.yaml says nothing about such a system, the user gets a `StorageQuestion` about the system itself, and answers it with a
-`storage` entry or a line under `volumes`.
+rollout.yaml says nothing about such a system, the user gets a `StorageQuestion` about the system itself, and answers
+it with a `storage` entry or a line under `volumes`.
 """
 
 from collections.abc import Collection, Iterable
 
 from guards.shared.preconditions import is_waived
 from guards.shared.storage import StorageKind
-from guards.storage.unguarded.decision import UNGUARDED_RULE, BoundVolume, StorageQuestion, VolumePolicy, VolumeSelector
 from guards.storage.unguarded.drivers import CephLocations, StorageBackend, identify_backend
+from guards.storage.unguarded.model import BoundVolume, StorageQuestion
+from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy, VolumeSelector
 from guards.storage.volumes import VolumeSource
 
 

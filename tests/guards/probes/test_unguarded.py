@@ -12,7 +12,8 @@ from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.advice import question_remedies
-from guards.storage.unguarded.decision import VolumePolicy, holds_rollout
+from guards.storage.unguarded.decision import holds_rollout
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 from tests.guards.probes.test_volumes import HOLDS, IN_PLACE, NEVER_READY, NODES, evaluated, held, prober
 from tests.support.gate.objections import against

@@ -7,7 +7,7 @@ import pytest
 from guards.core.workloads import BaselineComparison, Workload, WorkloadBaseline
 from guards.shared.remedies import Risk
 from guards.shared.volumes import Data, VolumeDeclaration
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
 from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import HOSTNAME, Listing, controller, node, pod

@@ -8,7 +8,7 @@ from io import StringIO
 
 from guards.checks.outcome import CHECK_LIMITS
 from guards.core.workloads import BaselineComparison
-from guards.storage.unguarded.decision import VolumePolicy
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.reader import WorkloadReader

@@ -10,8 +10,10 @@ from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.volumes import Data, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import UnguardedVolumes, VolumePolicy, may_be_lost
+from guards.storage.unguarded.declarations import may_be_lost
 from guards.storage.unguarded.drivers import DataLocation
+from guards.storage.unguarded.model import UnguardedVolumes
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 from tests.support.core.builders import parameters
 from tests.support.golden_cases import assert_golden
