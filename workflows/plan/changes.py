@@ -14,7 +14,7 @@ from workflows.plan.classes import find_topology_changes
 from workflows.plan.commit import PoolChange
 from workflows.verify.edits.effect import Effect, pool_version, short_field_name
 from workflows.verify.objects import Object
-from workflows.verify.rules import changes, pools
+from workflows.verify.rules import changes, pool_manifest
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.rules.references import resolve_references
@@ -87,7 +87,7 @@ def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
 def _as_pool(manifest: Object) -> Pool:
     """Convert a pool's manifest to the model that the rollout rules use."""
     return replace(
-        pools.parse_pool(manifest),
+        pool_manifest.parse_pool(manifest),
         kind=manifest.kind,
         name=manifest.name,
         version=pool_version(manifest),

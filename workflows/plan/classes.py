@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from workflows.plan.commit import PoolChange
 from workflows.verify.objects import Object, group_pairs
-from workflows.verify.rules import pools, topology
+from workflows.verify.rules import pool_manifest, topology, topology_pools
 from workflows.verify.rules.class_changes import TopologyCluster, find_rolling_pools
 
 
@@ -28,7 +28,11 @@ def find_topology_changes(after: TopologyCluster, before: TopologyCluster) -> li
     for name, reasons in group_pairs(_replacement_reasons(after, before)).items():
         manifest = manifests[name]
         pool = replace(
-            pools.parse_pool(manifest), kind=manifest.kind, name=name, version=new_version, is_topology_managed=True
+            pool_manifest.parse_pool(manifest),
+            kind=manifest.kind,
+            name=name,
+            version=new_version,
+            is_topology_managed=True,
         )
         change = PoolChange(
             cluster_name=after.cluster.name,
@@ -44,8 +48,8 @@ def find_topology_changes(after: TopologyCluster, before: TopologyCluster) -> li
 
 def _generated_pools(revision: TopologyCluster) -> dict[str, Object]:
     """Return the manifests that Cluster API would generate for the Cluster's pools, by name."""
-    control_plane = topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)
-    deployments = topology.derive_machine_deployments(revision.tree, revision.applier, revision.cluster)
+    control_plane = topology_pools.derive_control_plane(revision.tree, revision.applier, revision.cluster)
+    deployments = topology_pools.derive_machine_deployments(revision.tree, revision.applier, revision.cluster)
     return {pool.name: pool for pool in (*control_plane, *deployments)}
 
 

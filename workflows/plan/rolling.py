@@ -18,6 +18,7 @@ from workflows.verify.findings import VerifyFinding
 from workflows.verify.judge import Rule
 from workflows.verify.rules import (
     appliers,
+    dangling_references,
     health,
     health_checks,
     host_templates,
@@ -34,7 +35,7 @@ ROLLOUT_RULES: tuple[Rule, ...] = (
     pools.check_pools,
     waves.check_apply_order,
     health_checks.check_startup_timeouts,
-    references.check_references,
+    dangling_references.check_references,
     host_templates.check_server_refs,
     successors.check_successors,
 )

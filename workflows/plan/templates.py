@@ -27,8 +27,9 @@ from workflows.verify.inputs import may_have_unread_manifests
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.changes import pair_with_base_objects
+from workflows.verify.rules.dangling_references import report_unchecked_reference
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import TemplateReference, list_references, report_unchecked_reference
+from workflows.verify.rules.references import TemplateReference, list_references
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, Tree
 
 RULE = "missing-template"

@@ -31,6 +31,7 @@ from workflows.verify.rules import (
     argo,
     changes,
     config_file,
+    dangling_references,
     fixed,
     gate,
     groups,
@@ -42,13 +43,13 @@ from workflows.verify.rules import (
     plaintext,
     pools,
     pruned,
-    references,
     rejected,
     safeguards,
     secrets,
     successors,
     teardown,
     uncovered,
+    version_steps,
     waves,
 )
 from workflows.verify.settings import read_settings
@@ -90,7 +91,7 @@ OBJECT_RULES: tuple[Rule, ...] = (
     health.check_sync_deadlock,
     health_checks.check_startup_timeouts,
     successors.check_successors,
-    references.check_references,
+    dangling_references.check_references,
     host_templates.check_server_refs,
     argo.check_mutex,
     argo.check_worker_triggers,
@@ -120,7 +121,7 @@ CHANGE_RULES = (
     teardown.check_teardowns,
     hosts.check_host_changes,
     host_templates.check_node_reuse,
-    successors.check_version_steps,
+    version_steps.check_version_steps,
     safeguards.check_dropped_safeguards,
 )
 """The rules that compare the tree with an earlier commit."""

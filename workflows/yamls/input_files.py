@@ -33,7 +33,7 @@ def read_text(path: Path) -> str:
 
 
 def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
-    """Parse `text` into YAML documents. Raises InvalidYaml or OverLimit.
+    """Parse `text` into YAML documents. Raises InvalidYaml or InputLimitExceeded.
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """
@@ -76,9 +76,9 @@ def _explain(error: InvalidYaml, line: str) -> str | None:
 
 
 def _check_expanded(level: list[YamlNode], start: SourceLocation) -> None:
-    """Raise OverLimit if expanding the YAML aliases makes the documents too large or too deep.
+    """Raise InputLimitExceeded if expanding the YAML aliases makes the documents too large or too deep.
 
-    Even a small file can do that.
+    Even a small file can do that. The documents are walked breadth first, starting with their roots as `level`.
     """
     characters = 0
     for _ in range(MAX_LEVELS):

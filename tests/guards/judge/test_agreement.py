@@ -39,7 +39,7 @@ from workflows.exporter.patch_checks import check_patches
 from workflows.manifests import cluster as manifests
 from workflows.plan.files import analyze_git_range
 from workflows.site import Site, SiteError
-from workflows.verify.rules import successors as in_verify
+from workflows.verify.rules import successor_findings as in_verify
 
 IDS = {name for each in rules.RULES for name in (each.precondition_id, each.verify_id)} - {""}
 FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}

@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import CLUSTER, application, loaded, report, ruled, told, written
-from workflows.verify.rules.references import check_references, declared_cluster_name
+from workflows.verify.rules.dangling_references import check_references
+from workflows.verify.rules.references import declared_cluster_name
 
 WORKERS, CONTROL_PLANE = "MachineDeployment default/homelab-workers", "TalosControlPlane default/homelab-cp"
 INFRASTRUCTURE = (

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import KUSTOMIZED, committed, report, said, written
-from workflows.verify.rules.plaintext import ARGO_CD_HARMLESS_KEYS
+from workflows.verify.rules.secret_values import ARGO_CD_HARMLESS_KEYS
 
 FOUND = {("plaintext-secret", "error")}
 STILL = {("secret-build", "warning")}

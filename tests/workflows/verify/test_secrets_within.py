@@ -7,7 +7,8 @@ import pytest
 
 from tests.support.verify.trees import line_of, ruled
 from workflows.verify.rules.literals import find_literal_secrets
-from workflows.verify.rules.plaintext import RESOURCE_SET_TYPE, check_plaintext_secrets
+from workflows.verify.rules.plaintext import check_plaintext_secrets
+from workflows.verify.rules.secret_values import RESOURCE_SET_TYPE
 
 MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n"
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\n"

@@ -9,9 +9,9 @@ from tests.support.verify.topology import CLASS, CLUSTER, OLD_CLASS, TEMPLATES, 
 from tests.support.verify.trees import compared, line_of, ruled, said, written
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.rules.appliers import check_cluster_classes
+from workflows.verify.rules.dangling_references import check_references
 from workflows.verify.rules.health_checks import check_startup_timeouts
 from workflows.verify.rules.pools import check_pools
-from workflows.verify.rules.references import check_references
 from workflows.verify.rules.successors import check_successors as patches
 from workflows.verify.rules.successors import check_successors as versions
 

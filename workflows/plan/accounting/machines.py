@@ -31,7 +31,7 @@ from workflows.verify.edits.schema import get_spec_schema, has_field
 from workflows.verify.edits.values import FieldPath, format_field_path, has_placeholder
 from workflows.verify.objects import CLUSTER_CLASS, Object, may_be_same_namespace
 from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
-from workflows.verify.rules.hosts import HostLoss
+from workflows.verify.rules.lost_hosts import HostLoss
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import declared_cluster_name, resolve_references
 from workflows.verify.rules.removed_objects import is_same_cluster

@@ -27,7 +27,7 @@ from workflows.plan.changes import cluster_key_of
 from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import AUTOSCALER_PREFIX, Object
-from workflows.verify.rules import topology
+from workflows.verify.rules import topology, topology_pools
 from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.references import class_inline_templates, class_template_refs
@@ -204,7 +204,7 @@ def _topology_inputs(revision: TopologyCluster, spec: YamlNode) -> dict[str, Any
     inputs["topology.controlPlane"] = [plain_value_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
 
     # `find_replaced_pools` predicts an upgrade only if it can reconstruct the control plane from the class.
-    if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
+    if not any(topology_pools.derive_control_plane(revision.tree, revision.applier, revision.cluster)):
         inputs["topology.version"] = spec.text("version")
 
     inputs |= _worker_pool_inputs(spec, is_class_in_tree=cluster_class is not None)

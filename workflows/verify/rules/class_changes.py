@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
-from workflows.verify.rules import topology
+from workflows.verify.rules import topology, topology_pools
 from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
 from workflows.verify.rules.references import TemplateReference, class_template_refs
 from workflows.verify.tree import Tree
@@ -66,7 +66,7 @@ def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Itera
             continue
         if place := next(_find_rollout_causes(after, pool, before, old_pool), None):
             default_strategy = YamlNode(None, pool.place)
-            yield topology.make_machine_deployment(after.cluster, pool, default_strategy), place
+            yield topology_pools.make_machine_deployment(after.cluster, pool, default_strategy), place
 
 
 def _find_rollout_causes(

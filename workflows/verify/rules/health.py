@@ -19,7 +19,8 @@ from workflows.verify.appliers.argo_cds import ARGO_CD_CONFIG_MAP, ArgoCdInstanc
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.pairs import find_apply_order_pairs, get_sync_wave, waits_for
+from workflows.verify.rules.pairs import find_apply_order_pairs
+from workflows.verify.rules.sync_order import get_sync_wave, waits_for
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
 

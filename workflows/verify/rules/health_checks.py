@@ -8,7 +8,7 @@ from guards.kube.capi.health_checks import parse_health_check
 from guards.kube.errors import Malformed
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules import topology
+from workflows.verify.rules import topology_health_checks
 from workflows.verify.tree import Tree
 
 MIN_STARTUP_TIMEOUT = timedelta(minutes=20)
@@ -25,7 +25,9 @@ STARTUP_TIMEOUT_PATHS = {
 def check_startup_timeouts(tree: Tree) -> Iterator[VerifyFinding]:
     """Check every MachineHealthCheck, including those that Cluster API creates from a Cluster's topology."""
     for applier, item in tree.checked_objects:
-        candidates = topology.derive_health_checks(tree, applier, item) if item.is_kind(CLUSTER) else (item,)
+        candidates = (
+            topology_health_checks.derive_health_checks(tree, applier, item) if item.is_kind(CLUSTER) else (item,)
+        )
         for check in candidates:
             if check.is_kind(MACHINE_HEALTH_CHECK) and check.version in STARTUP_TIMEOUT_PATHS:
                 yield from _check_timeout(check)

@@ -14,7 +14,6 @@ residents would go with it, and then whether its applier would really delete it.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from guards.kube.access import (
     CAPI_GROUP,
@@ -25,18 +24,17 @@ from guards.kube.access import (
     ROLLOUT_PERMIT,
     pluralize_kind,
 )
-from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
-from guards.shared.strict import SCALE_DOWN_STEP_LABEL
-from workflows.manifests.admission import deletion, namespaces, protection
+from workflows.manifests.admission import namespaces
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.verify.objects import Object, may_be_same_namespace
+from workflows.verify.objects import Object
 from workflows.verify.rules import topology
+from workflows.verify.rules.cluster_protection import find_protection
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import list_references
 from workflows.verify.rules.removed_objects import CRD_KIND, NAMESPACE_KIND, find_removed_objects, is_same_cluster
-from workflows.verify.tree import AppliedObject, Tree, name_of
+from workflows.verify.tree import AppliedObject, Tree
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,14 +50,6 @@ class Teardown:
     prune_outcome: PruneOutcome
     lost_objects: tuple[AppliedObject, ...]
     """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
-
-
-class _Safeguard(NamedTuple):
-    """One part of a cluster's protection, in a form that can be compared between two commits."""
-
-    applier_identity: str
-    kind: str
-    name_or_label: str
 
 
 def find_teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
@@ -101,8 +91,8 @@ def _find_lost_objects(
 
     # A Cluster or a control plane counts only if it also loses some of its protection.
     cluster = find_cluster_name(before, removed)
-    old_protection = _find_protection(before, applier, item, cluster)
-    new_protection = _find_protection(tree, applier, item, cluster)
+    old_protection = find_protection(before, applier, item, cluster)
+    new_protection = find_protection(tree, applier, item, cluster)
     lost_protection = old_protection - new_protection
     return [removed] if lost_protection else []
 
@@ -145,40 +135,3 @@ def _required_crds(tree: Tree, resident: AppliedObject) -> set[str]:
             references += list_references(cluster_class)
     kinds |= {(reference.group, reference.kind.removesuffix("Template")) for reference in references}
     return {f"{pluralize_kind(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
-
-
-def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[_Safeguard]:
-    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting."""
-    namespace = item.namespace or applier.default_namespace or "default"
-    if _is_gate_disabled(tree, applier, namespace):
-        return set()
-
-    labels = set(_find_permit_labels(tree, applier, namespace, cluster))
-    bindings = _find_by_name(tree, applier, protection.binding_name(namespace, cluster))
-    if not labels and not bindings:
-        return set()  # the policies serve the whole namespace, so alone they show nothing about this cluster
-
-    policies = _find_by_name(tree, applier, protection.policy_name(namespace), deletion.policy_name(namespace))
-    return labels | {_Safeguard(owner.identity, found.kind, found.name) for owner, found in bindings + policies}
-
-
-def _is_gate_disabled(tree: Tree, applier: Applier, namespace: str) -> bool:
-    return any(
-        (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED
-        for _, manifest in _find_by_name(tree, applier, namespace)
-    )
-
-
-def _find_permit_labels(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Iterator[_Safeguard]:
-    for owner, permit in _find_by_name(tree, applier, permit_name(cluster)):
-        for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
-            if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
-                yield _Safeguard(owner.identity, permit.kind, key)
-
-
-def _find_by_name(tree: Tree, applier: Applier, *names: str) -> list[AppliedObject]:
-    """Return the objects with these names at the applier's destination."""
-    objects = []
-    for name in names:
-        objects += tree.index_visible_objects(applier, name_of).get(name, [])
-    return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]

@@ -1,4 +1,4 @@
-"""Determine which Cluster API objects must be applied before others, and how Argo CD and Flux order them.
+"""Determine which Cluster API objects must be applied before others.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
@@ -7,12 +7,10 @@ from collections.abc import Iterator
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
 from guards.shared.naming import permit_name
-from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, may_be_same_namespace
 from workflows.verify.rules.references import declared_cluster_name, list_references, resolve_references
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, closest_candidates
-from workflows.yamls.located import YamlNode
 
 _UNKNOWN_CLUSTER = ""
 SKIPPED_KEY = "\0"
@@ -95,47 +93,3 @@ def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
 
 def _control_plane_key(item: Object) -> str:
     return item.root.text("spec", "controlPlaneRef", "name") if item.is_kind(CLUSTER) else SKIPPED_KEY
-
-
-def get_sync_wave(item: Object) -> int | None:
-    """Return the object's Argo CD sync wave: 0 if absent, None if it is not a number."""
-    annotation = item.annotation_node(SYNC_WAVE)
-    return parse_int_annotation(annotation) if annotation else 0
-
-
-def parse_int_annotation(annotation: YamlNode) -> int | None:
-    """Parse an annotation as an integer.
-
-    Return None if it is invalid or unquoted, since annotations must be strings.
-    """
-    try:
-        return int(annotation.value) if isinstance(annotation.value, str) else None
-    except ValueError:
-        return None
-
-
-def waits_for(tree: Tree, applier: Applier, other: Applier) -> bool:
-    """Whether a Flux Kustomization or HelmRelease waits for another one, directly or not."""
-    return other.manifest is not None and other.manifest.name in _transitive_dependencies(tree, applier)
-
-
-def _transitive_dependencies(tree: Tree, applier: Applier) -> set[str]:
-    """Return the names that `dependsOn` leads to, through the appliers with the same destination."""
-    dependencies: set[str] = set()
-    pending = [applier]
-    while pending:
-        manifest = pending.pop().manifest
-        if manifest is None:
-            continue
-        names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - dependencies
-        dependencies |= names
-        pending += [
-            peer
-            for peer in tree.appliers
-            if peer.destination_cluster_id == applier.destination_cluster_id and _is_named(peer, names)
-        ]
-    return dependencies
-
-
-def _is_named(applier: Applier, names: set[str]) -> bool:
-    return applier.flux_manifest is not None and applier.flux_manifest.name in names

@@ -22,8 +22,8 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
             continue  # a separate rule reports a field of another API version
 
         old = earlier.get((id(applier), id(item)))
-        for objection in find_admission_violations(item, old):
-            yield report_admission_violation(item, objection)
+        for violation in find_admission_violations(item, old):
+            yield report_admission_violation(item, violation)
 
 
 def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
@@ -43,8 +43,8 @@ def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[Veri
                 yield make_error("talos-patch", item, node.place, text)
 
 
-def report_admission_violation(item: Object, objection: AdmissionViolation) -> VerifyFinding:
-    place = item.place(*objection.field_path)
-    if objection.is_certain:
-        return make_error(objection.rule, item, place, f"{objection}: the API server rejects the object")
-    return make_warning(objection.rule, item, place, f"{objection}: the API server may reject the object")
+def report_admission_violation(item: Object, violation: AdmissionViolation) -> VerifyFinding:
+    place = item.place(*violation.field_path)
+    if violation.is_certain:
+        return make_error(violation.rule, item, place, f"{violation}: the API server rejects the object")
+    return make_warning(violation.rule, item, place, f"{violation}: the API server may reject the object")

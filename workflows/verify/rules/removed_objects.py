@@ -10,9 +10,7 @@ A plain folder has no `manifest`. Its objects count as applied as long as anythi
 from collections import Counter
 from collections.abc import Callable, Iterator
 
-from guards.kube.access import (
-    SIDERO_GROUP,
-)
+from guards.kube.access import SIDERO_GROUP
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object, group_pairs
 from workflows.verify.rules.pruned import find_broken_applier_ids
@@ -40,10 +38,9 @@ def find_removed_objects(
         name = _applier_name(applier)
         new_appliers = _find_new_versions(applier, appliers_by_name.get(name, []), old_count=old_counts[name])
         new_owners = owners.get(_object_identity(applier, item), [])
-        if (
-            not _is_still_applied(applier, new_appliers, new_owners)
-            and item.file_path not in tree.document_cache.findings_by_path
-        ):
+        if item.file_path in tree.document_cache.findings_by_path:
+            continue  # the file could not be read, so it may still hold the object
+        if not _is_still_applied(applier, new_appliers, new_owners):
             new_manifest = new_appliers[0].manifest if new_appliers else None
             yield applier, item, new_manifest
 

@@ -42,9 +42,8 @@ def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[V
         if old is None or _chooses_watch_mode(entry):
             continue
 
-        if keys := [
-            key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split(".")) and _is_unset(entry, key)
-        ]:
+        enabled_before = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split("."))]
+        if keys := [key for key in enabled_before if _is_unset(entry, key)]:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
             yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
 

@@ -1,7 +1,7 @@
 """Describe the next machine of each pool from a repository's manifests, as input for the rules of `guards.judge`.
 
 Such a description is a `Successor`. Its *parts* are `ConfigObject`s: the specs of the pool, of its templates, and of
-the Sidero Servers that the machine may be given. A rule blames a part, and `source_manifest_of` leads back to that manifest.
+the Sidero Servers that the machine may be given. A rule blames a part, and `source_manifest_of` finds its manifest.
 
 Call `successors` for every manifest first, and then `unused_successors`, so that templates without a pool are checked
 too. A pool is defined by a MachineDeployment, a control plane, or the topology of a Cluster with a ClusterClass. All
@@ -10,7 +10,7 @@ three lead to `_make_successor`, which follows the references. With Sidero, for 
     MachineDeployment -> TalosConfigTemplate
                       -> MetalMachineTemplate -> ServerClass -> Servers
 
-A part is `certain` if the machine is sure to get it as it is written. That is not so for a Server that the pool may not
+A part is certain if the machine is sure to get it as it is written. That is not so for a Server that the pool may not
 be given, or for a template that a ClusterClass may patch. The `applier` that is passed along is the pool's, and
 determines which objects a reference can resolve to.
 """
@@ -179,6 +179,7 @@ class SuccessorReader:
         environments = {}
         if server_class or servers:
             environments = self._read_environments(applier)
+        kubeadm_version = kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else ""
 
         return Successor(
             pool_part,
@@ -192,9 +193,7 @@ class SuccessorReader:
             candidate_servers=tuple(servers) or None,
             environments=environments,
             provider_talos_version=talos_inputs.find_provider_talos_version(self.tree, applier),
-            kubeadm_provider_version=kubeadm_inputs.find_provider_release(self.tree, applier)
-            if is_control_plane
-            else "",
+            kubeadm_provider_version=kubeadm_version,
             cluster_network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
             capabilities=self.capabilities,
         )
@@ -216,14 +215,14 @@ class SuccessorReader:
         if manifest is None:
             return _Template(reference.kind)
         spec = _node_at(manifest, *TEMPLATE_SPEC_PATH)
-        return _Template(reference.kind, self._make_part(manifest, spec, certain=is_certain))
+        return _Template(reference.kind, self._make_part(manifest, spec, is_certain=is_certain))
 
     def _read_bootstrap(self, applier: Applier, reference: TemplateReference, *, is_certain: bool) -> _Template:
         if manifest := topology.find_referenced_object(self.tree, applier, reference):
             if specs := find_talos_configs(manifest):
-                return _Template("TalosConfig", self._make_part(manifest, specs[0], certain=is_certain))
+                return _Template("TalosConfig", self._make_part(manifest, specs[0], is_certain=is_certain))
             if spec := kubeadm_inputs.find_kubeadm_config(manifest):
-                return _Template("KubeadmConfig", self._make_part(manifest, spec, certain=is_certain))
+                return _Template("KubeadmConfig", self._make_part(manifest, spec, is_certain=is_certain))
         return _Template(reference.kind.removesuffix("Template"))
 
     def _read_servers(
@@ -234,7 +233,8 @@ class SuccessorReader:
             return []
         candidates = talos_inputs.find_candidate_servers(self.tree, applier, template.part, server_class)
         return [
-            self._make_part(server, _node_at(server, "spec"), certain=is_selected) for server, is_selected in candidates
+            self._make_part(server, _node_at(server, "spec"), is_certain=is_selected)
+            for server, is_selected in candidates
         ]
 
     def _read_environments(self, applier: Applier) -> dict[str, ConfigObject]:
@@ -297,7 +297,7 @@ class SuccessorReader:
             if may_be_same_namespace(manifest.namespace, workers.namespace)
         ]
 
-    def _make_part(self, manifest: Object, spec: YamlNode, *, certain: bool = True) -> ConfigObject:
+    def _make_part(self, manifest: Object, spec: YamlNode, *, is_certain: bool = True) -> ConfigObject:
         """Wrap one spec of a manifest for the rules, and remember the manifest for `source_manifest_of`."""
         configs = manifest.root.at("spec", "controlPlaneConfig")
         # `init` configures only the first machine, unless a YAML alias gives `controlplane` the same spec.
@@ -306,7 +306,7 @@ class SuccessorReader:
             manifest.kind,
             manifest.name,
             spec,
-            is_certain=certain,
+            is_certain=is_certain,
             is_substituted=self.tree.may_substitute_variables(manifest),
             is_init_config=is_init_only,
         )

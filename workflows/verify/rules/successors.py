@@ -3,36 +3,23 @@
 The rules are those of `guards.judge`, which a run evaluates too. This module evaluates them for the pools of a
 repository, and traces each problem back to the manifest that caused it.
 
-A `Successor` holds the objects from which that machine would be built. Each problem names the one to correct as its
-`part`. A part is `certain` if the machine is sure to get it as written. A Sidero Server, which is a bare-metal host
-with Talos patches of its own, is not certain if the pool may get another.
-
+A Sidero Server is a bare-metal host with Talos patches of its own.
 Suppose that the control plane and the workers may both be given a Server whose patch applies only to a control-plane
 configuration. The workers may never get it, so their finding is only a warning. If the patch works for no pool, it
 stays an error. `check_successors` therefore first finds the usable Servers of all pools, and then reports.
-
-`check_version_steps` is a separate rule, because it compares the tree with an earlier commit.
 """
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field, replace
 
-from guards.judge import findings
-from guards.judge.rules import COMPARISON_RULES, RULES, VERSION_STEP_RULES, judge
+from guards.judge.rules import RULES, VERSION_STEP_RULES
 from guards.judge.successor import Capabilities, InvalidPatchYaml, Successor
-from guards.judge.talos import rules as talos_rules
-from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.talos import talosctl
-from workflows.verify.appliers.model import Applier
-from workflows.verify.findings import VerifyFinding, make_error, make_warning
-from workflows.verify.objects import Object
-from workflows.verify.rules import parallel, topology
-from workflows.verify.rules.changes import pair_with_base_objects
-from workflows.verify.rules.exempt import find_run_parameters
+from workflows.verify.findings import VerifyFinding
+from workflows.verify.rules.successor_findings import Evaluator, find_usable_servers
 from workflows.verify.rules.successor_reader import SuccessorReader
-from workflows.verify.tree import ObjectChange, Tree
+from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
 
 TALOSCTL_BUDGET_SECONDS = 120
@@ -52,48 +39,12 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
             pools.append((applier, manifest, successors))
             all_successors += successors
 
-        evaluator = _Evaluator(reader, _find_usable_servers(reader, all_successors))
+        evaluator = Evaluator(reader, find_usable_servers(reader, all_successors))
         for applier, manifest, successors in pools:
             results += evaluator.evaluate(applier, manifest, successors, selected_rules)
         for applier, manifest in tree.checked_objects:
             results += evaluator.evaluate(applier, manifest, reader.unused_successors(manifest), selected_rules)
     return iter(dict.fromkeys(results))  # pools share templates
-
-
-def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
-    """Yield the version changes that Kubernetes or Cluster API does not support."""
-    reader = SuccessorReader(tree, Capabilities())
-    old_reader = SuccessorReader(before, Capabilities())
-    evaluator = _Evaluator(reader)
-
-    for pair in pair_with_base_objects(tree, before):
-        applier, manifest = pair.after
-        successors = _changed_successors(pair, reader, old_reader)
-        yield from evaluator.evaluate(applier, manifest, successors, COMPARISON_RULES)
-
-
-def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reader: SuccessorReader) -> list[Successor]:
-    """Return the successors of a changed object whose version has to be checked.
-
-    Workers are checked only if the change rolls them out. A control plane is paired with its earlier version.
-    """
-    applier, manifest = change.after
-    if manifest.is_kind(MACHINE_DEPLOYMENT):
-        workers = reader.successors(applier, manifest)
-        return [replace(worker, is_rolling=True) for worker in workers if parallel.find_rollout_fields(change)]
-    if manifest.is_kind(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
-        return []
-
-    pairs = zip(reader.successors(applier, manifest), old_reader.successors(*change.before), strict=False)
-    control_planes = [replace(new, before_change=old) for new, old in pairs if new.is_control_plane]
-    return control_planes[:1]  # a Talos control plane can have two configurations, but they share its version
-
-
-def _chains_upgrades(cluster_class: Object | None) -> bool:
-    """Return whether the ClusterClass lets Cluster API upgrade through several minor versions in turn."""
-    if cluster_class is None:
-        return False
-    return bool(cluster_class.root.at("spec", "kubernetesVersions") or cluster_class.root.at("spec", "upgrade"))
 
 
 @contextmanager
@@ -126,70 +77,3 @@ def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl
         return program
 
     return get
-
-
-def _find_usable_servers(reader: SuccessorReader, successors: Iterable[Successor]) -> set[int]:
-    """Return the `id()` of the manifest of each Server whose patches cause no error for one of these successors."""
-    manifest_ids: set[int] = set()
-    for successor in successors:
-        if not successor.candidate_servers:
-            continue
-        problems = judge(successor, talos_rules.RULES)
-        broken_part_ids = {
-            id(problem.config_object) for _, problem in problems if problem.level is findings.RuleLevel.ERROR
-        }
-        usable = [server for server in successor.candidate_servers if id(server) not in broken_part_ids]
-        manifest_ids |= {id(reader.source_manifest_of(server)) for server in usable}
-    return manifest_ids
-
-
-@dataclass
-class _Evaluator:
-    """Evaluates rules for the successors that `reader` has built, and words the results as findings of `verify`."""
-
-    reader: SuccessorReader
-    usable_servers: set[int] = field(default_factory=set)
-    """The `id()` of the manifest of each Server whose patches work for some pool that may be given it."""
-
-    def evaluate(
-        self,
-        applier: Applier,
-        manifest: Object,
-        successors: Iterable[Successor],
-        selected_rules: Iterable[findings.Rule],
-    ) -> Iterator[VerifyFinding]:
-        """Evaluate the rules for each successor, and attribute each finding to the object with the faulty part."""
-        for successor in successors:
-            for rule, problem in judge(successor, selected_rules):
-                level, text = self._level_and_text(applier, manifest, rule, problem)
-                if level is not findings.RuleLevel.NOT_CHECKED:
-                    report = make_error if level is findings.RuleLevel.ERROR else make_warning
-                    rule_id = rule.verify_id or rule.precondition_id
-                    yield report(
-                        rule_id, self.reader.source_manifest_of(problem.config_object), problem.yaml_node.place, text
-                    )
-                elif applier.is_deployed:
-                    self.reader.tree.skipped_check_findings.append(problem)
-
-    def _level_and_text(
-        self, applier: Applier, manifest: Object, rule: findings.Rule, problem: findings.RuleFinding
-    ) -> tuple[findings.RuleLevel, str]:
-        """Return how to report a problem, given the cluster's waivers and the other pools."""
-        waivers = self._waivers(applier, manifest) if problem.level is findings.RuleLevel.ERROR else []
-        level, text = findings.format_for_offline(rule, problem, waivers)
-
-        # A Server that suits another pool may never be given to this one.
-        suits_other_pool = (
-            not problem.config_object.is_certain
-            and id(self.reader.source_manifest_of(problem.config_object)) in self.usable_servers
-        )
-        if level is findings.RuleLevel.ERROR and suits_other_pool:
-            return findings.RuleLevel.WARNING, f"if {manifest.kind} {manifest.name} is given it: {problem.text}"
-        return level, text
-
-    def _waivers(self, applier: Applier, manifest: Object) -> list[str]:
-        """Return the preconditions that the cluster's `waive` parameter turns off."""
-        namespace = manifest.namespace or applier.default_namespace
-        cluster = self.reader.cluster_name(applier, manifest)
-        parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)
-        return parameters.get("waive", "").split(",")

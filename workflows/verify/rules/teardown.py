@@ -41,9 +41,8 @@ def check_teardowns(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
         remedy = _describe_remedy(teardown)
         text = f"{cause} would delete the machines of Cluster {join_truncated(names)} at once. {remedy}"
         report = make_error if teardown.prune_outcome is PruneOutcome.DELETED else make_warning
-        yield report(
-            RULE, teardown.removed_object, place, text, next=git_diff_command(since, teardown.removed_object.place())
-        )
+        command = git_diff_command(since, teardown.removed_object.place())
+        yield report(RULE, teardown.removed_object, place, text, next=command)
 
 
 def _precedence(teardown: Teardown) -> tuple[bool, bool]:

@@ -15,7 +15,8 @@ from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
-from workflows.verify.rules.pairs import find_apply_order_pairs, get_sync_wave, parse_int_annotation, waits_for
+from workflows.verify.rules.pairs import find_apply_order_pairs
+from workflows.verify.rules.sync_order import get_sync_wave, parse_int_annotation, waits_for
 from workflows.verify.tree import AppliedObject, Tree
 
 
