@@ -12,7 +12,8 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
 from workflows.plan.classes import find_topology_changes
 from workflows.plan.commit import PoolChange
-from workflows.verify.edits.effect import Effect, pool_version, short_field_name
+from workflows.verify.edits.compared_fields import pool_version
+from workflows.verify.edits.consequences import Effect, short_field_name
 from workflows.verify.objects import Object
 from workflows.verify.rules import changes, pool_manifest
 from workflows.verify.rules.class_changes import TopologyCluster

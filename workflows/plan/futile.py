@@ -21,7 +21,8 @@ from guards.kube.access import BOOTSTRAP_GROUP, SIDERO_GROUP
 from workflows.plan.changes import ClusterKey, cluster_key_of, find_renamed_templates
 from workflows.plan.commit import PoolChange
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.effect import Effect, find_pause_field, short_field_name
+from workflows.verify.edits.consequences import Effect, short_field_name
+from workflows.verify.edits.effect import find_pause_field
 from workflows.verify.edits.kubeadm import find_changed_arguments
 from workflows.verify.edits.stored import comparable_spec
 from workflows.verify.edits.values import FieldPath, find_differences, value_at

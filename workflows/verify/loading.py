@@ -19,7 +19,7 @@ from dataclasses import replace
 from guards.kube.access import ARGO_GROUP, CLUSTER
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.manifests.metadata import SYNC_WAVE
-from workflows.verify.appliers import arrivals
+from workflows.verify.appliers import arrivals, rendering
 from workflows.verify.appliers.argo_cds import find_setting_nodes
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import Applier, Engine
@@ -155,7 +155,7 @@ def _classify_unreferenced(applier: Applier, is_gitops_complete: bool) -> Iterat
         yield from _split_off_templates(applier, templates, is_gitops_complete)
     else:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
-        bootstraps = bool(build.kustomize_folders) and any(map(arrivals.is_applier, build.objects))
+        bootstraps = bool(build.kustomize_folders) and any(map(rendering.is_applier, build.objects))
         yield replace(applier, is_deployed=bootstraps or not is_gitops_complete)
 
 

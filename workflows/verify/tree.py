@@ -27,7 +27,8 @@ from workflows.verify.appliers.argo_cds import ArgoCdInstances
 from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.charts import Charts
 from workflows.verify.configs import ClusterEntry, find_cluster_entries
-from workflows.verify.edits.effect import EditConsequence, Effect, predict_consequences
+from workflows.verify.edits.consequences import EditConsequence, Effect
+from workflows.verify.edits.effect import predict_consequences
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.objects import Object, group_pairs, objects_in
 from workflows.verify.sources import DocumentCache

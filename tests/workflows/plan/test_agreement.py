@@ -12,7 +12,8 @@ import pytest
 from tests.guards.kube.capi.test_templates import DEEP_EQUAL, differences
 from tests.support.plan.removals import commit
 from tests.support.verify.trees import CLUSTER, loaded
-from workflows.verify.edits.effect import Effect, predict_consequences
+from workflows.verify.edits.consequences import Effect
+from workflows.verify.edits.effect import predict_consequences
 from workflows.verify.rules.changes import pair_with_base_objects
 
 CONFIG = "{generateType: controlplane, talosVersion: v1.13}"

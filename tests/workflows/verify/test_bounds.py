@@ -18,7 +18,7 @@ from tests.support.verify.trees import CLUSTER, KUSTOMIZED, application, flux, r
 from tests.workflows.verify.test_appliers import set_of
 from workflows.cli import app
 from workflows.verify import deadline, files
-from workflows.verify.appliers import argocd_directories, arrivals, parameters
+from workflows.verify.appliers import argocd_directories, parameters, rendering
 from workflows.verify.deadline import limit_resources
 from workflows.verify.kustomize import generators, operations
 
@@ -54,7 +54,7 @@ MANY: dict[str, tuple[object, str, int, dict[str, str], str]] = {
     ),
     "folders": (files, "MAX_FOLDER_DEPTH", 50, {f"{'d/' * 60}x.yaml": "a: 1\n"}, "50 nested folders"),
     "appliers": (
-        *(arrivals, "MAX_APPLIERS", 20),
+        *(rendering, "MAX_APPLIERS", 20),
         {f"a/{i}.yaml": application(f"a{i}", "path: a") for i in range(30)},
         "20 Applications, Kustomizations and HelmReleases",
     ),

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.verify.trees import REPOSITORY, application, flux, loaded
 from tests.workflows.verify.test_generators import THING, made
-from workflows.verify.appliers import arrivals
+from workflows.verify.appliers import rendering
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation
@@ -34,7 +34,7 @@ from workflows.yamls.reading import YamlLimitExceeded
 def test_only_application_applicationset_flux_kustomization_and_helm_release_count_as_deploying_kinds(
     version: str, kind: str, expected: bool
 ) -> None:
-    assert arrivals.is_applier(Object(node({"apiVersion": version, "kind": kind}, SourceLocation("f", 1)))) is expected
+    assert rendering.is_applier(Object(node({"apiVersion": version, "kind": kind}, SourceLocation("f", 1)))) is expected
 
 
 def found(tree: Tree, folder: Path) -> list[str]:
@@ -209,7 +209,7 @@ def test_flux_variables_come_from_the_config_map_in_the_same_overlay_as_the_flux
 def test_loading_a_repository_with_too_many_applications_or_kustomizations_raises_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(arrivals, "MAX_APPLIERS", 2)
+    monkeypatch.setattr(rendering, "MAX_APPLIERS", 2)
     assert len(made(loaded(tmp_path, {"a.yaml": flux("a", "./lab") + flux("b", "./lab"), "lab/a.yaml": THING}))) == 2
     with pytest.raises(YamlLimitExceeded, match=r"^2 Applications, Kustomizations and HelmReleases$"):
         loaded(tmp_path, {"c.yaml": flux("c", "./lab")})

@@ -10,7 +10,8 @@ from dataclasses import replace
 from guards.kube.access import CLUSTER
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import cluster_key_of
-from workflows.verify.edits.effect import Effect, find_resume_effects
+from workflows.verify.edits.consequences import Effect
+from workflows.verify.edits.effect import find_resume_effects
 from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import pair_with_base_objects

@@ -28,13 +28,8 @@ from workflows.verify import shell
 from workflows.verify.appliers.argocd import render_application
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import Applier, ExternalSource
-from workflows.verify.appliers.parameters import (
-    PLACEHOLDER_PATTERN,
-    TemplateValues,
-    check_application_limit,
-    evaluate_generator,
-    fill_placeholders,
-)
+from workflows.verify.appliers.parameters import check_application_limit, evaluate_generator
+from workflows.verify.appliers.placeholders import PLACEHOLDER_PATTERN, TemplateValues, fill_placeholders
 from workflows.verify.appliers.pruning import CASCADE_FINALIZER
 from workflows.verify.findings import make_error
 from workflows.verify.objects import Object

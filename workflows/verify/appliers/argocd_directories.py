@@ -15,10 +15,7 @@ from math import prod
 from typing import NamedTuple
 
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.verify.appliers.argocd_unread import (
-    format_verify_command,
-    unsupported_feature_errors,
-)
+from workflows.verify.appliers.argocd_unread import format_verify_command, unsupported_feature_errors
 from workflows.verify.appliers.context import RenderContext
 from workflows.verify.appliers.model import ExternalSource
 from workflows.verify.files import paths_below
@@ -41,8 +38,7 @@ class _FileSelection(NamedTuple):
     """The settings with which a directory source selects its files."""
 
     folder: str
-    recurse: str
-    """The text "True" if subfolders are read too."""
+    recurse: bool
     include: str
     exclude: str
 
@@ -51,7 +47,7 @@ def build_directory(app: Object, source: YamlNode, folder: str, context: RenderC
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
     selection = _FileSelection(
         folder,
-        recurse=source.text("directory", "recurse"),
+        recurse=source.text("directory", "recurse") == "True",
         include=source.text("directory", "include"),
         exclude=source.text("directory", "exclude"),
     )
@@ -96,7 +92,7 @@ def _selected_files(selection: _FileSelection, paths: list[str]) -> Iterator[str
     folder, recurse, include, exclude = selection
     for path in paths_below(folder, paths):
         relative_path = os.path.relpath(path, folder)
-        if "/" in relative_path and recurse != "True":
+        if "/" in relative_path and not recurse:
             continue
         if _matches_glob(include or "*", relative_path) and not _matches_glob(exclude, relative_path):
             yield path

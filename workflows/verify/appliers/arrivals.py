@@ -19,56 +19,18 @@ A destination is relative to the cluster on which the applier's controller runs.
 the chain of destinations that leads to it, joined with spaces.
 """
 
-import json
 import os
 from collections import deque
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
-from functools import cached_property
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
-from workflows.verify.appliers import applicationsets, argocd, flux, helm_releases
 from workflows.verify.appliers.context import RenderContext
-from workflows.verify.appliers.model import Applier, ExternalSource
+from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.rendering import ApplierRenderer, ApplierUse, is_applier
 from workflows.verify.appliers.sites import RootApplier, assign_management_clusters
-from workflows.verify.objects import APPLIER_KINDS, Object
+from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation
-from workflows.yamls.reading import YamlLimitExceeded
-
-MAX_APPLIERS = 20_000
-"""The maximum number of Applications, Kustomizations and HelmReleases in a repository: 100 clusters with 200 each."""
-
-
-@dataclass(frozen=True, eq=False)
-class ApplierUse:
-    """One use of an Application, ApplicationSet, Kustomization or HelmRelease, as its parent applies it."""
-
-    manifest: Object
-    sibling_objects: list[Object]
-    """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
-    root_folder: str = ""
-    """For a top-level Argo CD Application or Flux Kustomization, the folder that identifies its management cluster.
-
-    Empty if another object applies this one, or if the repository has only one cluster.
-    """
-    entry_point_path: str = ""
-    """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
-
-    Empty if another Application or Kustomization applies this one.
-    """
-
-    @property
-    def place(self) -> SourceLocation:
-        return self.manifest.root.place
-
-    @cached_property
-    def manifest_json(self) -> str:
-        return json.dumps(self.manifest.plain_data)
-
-    @property
-    def cache_key(self) -> tuple[int, int]:
-        """Identify the inputs of rendering. The siblings count, because they may supply variables and values."""
-        return id(self.manifest.root), id(self.sibling_objects)
 
 
 class _Visit(NamedTuple):
@@ -81,32 +43,11 @@ class _Visit(NamedTuple):
     """The cluster that its parent applies it to. Empty for the management cluster."""
 
 
-class _Parent(NamedTuple):
-    """A rendered applier, and the nested appliers that it deploys."""
-
-    applier: Applier
-    children: list[ApplierUse]
-
-
 class _Walk(NamedTuple):
     """A top-level use with everything that it applies, at any depth."""
 
     root: RootApplier
     uses: list[ApplierUse]
-
-
-@dataclass(frozen=True)
-class _RenderedUse:
-    """The cached result of rendering one `ApplierUse`."""
-
-    use: ApplierUse
-    """Kept so that Python does not reuse the object IDs in the cache key."""
-    appliers: list[_Parent]
-    external_sources: list[ExternalSource]
-
-
-def is_applier(manifest: Object) -> bool:
-    return (manifest.group, manifest.kind) in APPLIER_KINDS
 
 
 def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) -> list[Applier]:
@@ -118,17 +59,17 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
     for parent in entry_points:
         uses += [_top_level_use(parent, manifest) for manifest in parent.objects if is_applier(manifest)]
 
-    reader = _Reader(context)
-    walks = _walk_from_roots(uses, reader)
-    context.external_sources = reader.external_sources(use for walk in walks for use in walk.uses)
+    renderer = ApplierRenderer(context)
+    walks = _walk_from_roots(uses, renderer)
+    context.external_sources = renderer.external_sources(use for walk in walks for use in walk.uses)
     return list(_qualify_clusters([walk.root for walk in walks]))
 
 
-def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> list[_Walk]:
+def _walk_from_roots(uses: list[ApplierUse], renderer: ApplierRenderer) -> list[_Walk]:
     """Walk from each Application or Kustomization that no other one applies."""
     nested: set[SourceLocation] = set()
     for use in uses:
-        for _, children in reader.read(use):
+        for _, children in renderer.render(use):
             nested.update(child.place for child in children if child.place != use.place)
 
     walks = []
@@ -138,13 +79,13 @@ def _walk_from_roots(uses: list[ApplierUse], reader: "_Reader") -> list[_Walk]:
         # If A applies B and B applies A, both are nested. The first one that no walk has reached becomes the root.
         if start.place in nested and start.place in reached:
             continue
-        walk = _walk_from(start, reader)
+        walk = _walk_from(start, renderer)
         walks.append(walk)
         reached.update(use.place for use in walk.uses)
     return walks
 
 
-def _walk_from(start: ApplierUse, reader: "_Reader") -> _Walk:
+def _walk_from(start: ApplierUse, renderer: ApplierRenderer) -> _Walk:
     """Collect the appliers breadth first, each with its destination set. One that applies itself is listed once."""
     appliers = []
     uses = []
@@ -152,7 +93,7 @@ def _walk_from(start: ApplierUse, reader: "_Reader") -> _Walk:
     queue = deque([_Visit(start, ancestors=frozenset({start.place}), cluster="")])
     while queue:
         use, ancestors, cluster = queue.popleft()
-        for applier, children in reader.read(use):
+        for applier, children in renderer.render(use):
             destination = f"{cluster} {applier.destination_cluster_id}".strip()
             appliers.append(replace(applier, destination_cluster_id=destination, controller_cluster_id=cluster))
             uses.append(use)
@@ -193,73 +134,9 @@ def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
 
 def _top_level_use(parent: Applier, manifest: Object) -> ApplierUse:
     """Return the use of a manifest that a user applies by hand, with its kustomization or as a single file."""
-    is_kustomization = bool(parent.builds[0].kustomize_folders)
-    if is_kustomization:
+    uses_kustomize = bool(parent.builds[0].kustomize_folders)
+    if uses_kustomize:
         return ApplierUse(manifest, parent.objects, root_folder=parent.folder, entry_point_path=parent.folder)
     return ApplierUse(
         manifest, parent.objects, root_folder=os.path.dirname(manifest.file_path), entry_point_path=manifest.file_path
     )
-
-
-class _Reader:
-    """Renders Applications, Kustomizations and HelmReleases into the objects that they deploy.
-
-    Each is rendered once for every parent that applies it, and the result is cached.
-    """
-
-    def __init__(self, context: RenderContext) -> None:
-        self._context = context
-        self._cache: dict[tuple[int, int], _RenderedUse] = {}
-
-    def read(self, use: ApplierUse) -> list[_Parent]:
-        """Render one Application, ApplicationSet, Kustomization or HelmRelease.
-
-        Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
-        pair for each Application that it generates. Raises YamlLimitExceeded if the repository has too many such
-        objects.
-        """
-        key = use.cache_key
-        if key not in self._cache:
-            if len(self._cache) == MAX_APPLIERS:
-                raise YamlLimitExceeded(f"{MAX_APPLIERS:,} Applications, Kustomizations and HelmReleases")
-            self._cache[key] = self._render(use)
-        return self._cache[key].appliers
-
-    def _render(self, use: ApplierUse) -> _RenderedUse:
-        # Rendering appends the sources that it cannot read to this list.
-        self._context.external_sources = []
-        appliers = list(_render_appliers(use, self._context))
-        external_sources = self._context.external_sources
-
-        first_source_by_owner: dict[int, str] = {}
-        for source in external_sources:
-            first_source_by_owner.setdefault(id(source.referrer), source.description)
-
-        results = []
-        for applier in appliers:
-            if not applier.external_source_description:
-                applier.external_source_description = first_source_by_owner.get(id(applier.manifest), "")
-            children = [ApplierUse(manifest, applier.objects) for manifest in applier.objects if is_applier(manifest)]
-            results.append(_Parent(applier, children))
-        return _RenderedUse(use, results, external_sources)
-
-    def external_sources(self, uses: Iterable[ApplierUse]) -> list[ExternalSource]:
-        """Return the distinct sources outside this repository that were met while these uses were rendered."""
-        unique = {}
-        for use in uses:
-            rendered = self._cache[use.cache_key]
-            for source in rendered.external_sources:
-                unique[source.referrer.root.place, source.description] = source
-        return list(unique.values())
-
-
-def _render_appliers(use: ApplierUse, context: RenderContext) -> Iterator[Applier]:
-    manifest = use.manifest
-    if manifest.kind == "Application":
-        yield argocd.render_application(manifest, context)
-    elif manifest.kind == "ApplicationSet":
-        yield from applicationsets.expand_application_set(manifest, context)
-    elif flux.is_kustomization(manifest):
-        yield flux.render_kustomization(manifest, use.sibling_objects, context)
-    else:
-        yield helm_releases.render_helm_release(manifest, use.sibling_objects, context)

@@ -5,8 +5,8 @@ works offline, so the context answers from the checkout what Argo CD or Flux wou
 
 Take a Flux Kustomization with the path `./clusters/lab` and a reference to a GitRepository, its *source*. `source_urls`
 has the URL of that source, and `is_this_repository` tells whether it means this checkout. `pinned_source_keys` tells
-whether Flux may see another revision. `list_manifest_paths` lists the folder's files, and `find_values_source` finds the
-ConfigMaps with their variables. What cannot be read here is collected in `external_sources`, which the tree keeps.
+whether Flux may see another revision. `list_manifest_paths` lists the folder's files, and `find_values_source` finds
+the ConfigMaps with their variables. What cannot be read here is collected in `external_sources`, which the tree keeps.
 """
 
 import os
@@ -46,7 +46,6 @@ class RenderContext:
     """What the readers of Argo CD and Flux objects know about the repository, and what they could not read."""
 
     document_cache: DocumentCache
-    """The reader of the repository's files. It is unrelated to the sources of Flux and Argo CD."""
     manifest_paths: list[str]
     """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
     file_paths: list[str]
@@ -65,7 +64,7 @@ class RenderContext:
     """The folder being verified."""
     external_sources: list[ExternalSource] = field(default_factory=list)
     """The sources that could not be read because they are outside this repository, such as remote charts."""
-    directory_builds: dict[tuple[str, ...], Build] = field(default_factory=dict)
+    directory_builds: dict[tuple[str, bool, str, str], Build] = field(default_factory=dict)
     """Cached builds of Argo CD directory sources, by (folder, recurse, include, exclude)."""
     may_apply_any_folder: bool = False
     """Whether an ApplicationSet could apply any folder in the repository.

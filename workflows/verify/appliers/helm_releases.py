@@ -9,7 +9,8 @@ that `verify` cannot read, such as those in a Secret, are recorded as an `Extern
 
 from workflows.verify import shell
 from workflows.verify.appliers.context import RenderContext
-from workflows.verify.appliers.flux import SourceRef, kubeconfig_name
+from workflows.verify.appliers.flux import kubeconfig_name
+from workflows.verify.appliers.flux_sources import SourceRef
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
 from workflows.verify.chart_inputs import ChartRelease, serialize_values
 from workflows.verify.findings import build_and_verify_command

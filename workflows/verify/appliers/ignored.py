@@ -27,7 +27,7 @@ DEFAULT_IGNORED_NAMES = (
 """The files and folders that Flux excludes unless a pattern includes them. See `sourceignore` in fluxcd/pkg."""
 
 
-def is_ignored(file: str, root: str, spec_ignore: str, sources: DocumentCache) -> bool:
+def is_ignored(file: str, root: str, spec_ignore: str, document_cache: DocumentCache) -> bool:
     """Return whether Flux excludes `file` from the source whose top folder is `root`.
 
     Flux applies its defaults, then each `.sourceignore` from `root` down to the file, then the source's `spec.ignore`.
@@ -38,7 +38,7 @@ def is_ignored(file: str, root: str, spec_ignore: str, sources: DocumentCache) -
 
     for depth in range(len(path_parts)):
         ignore_file = os.path.join(root, *path_parts[:depth], ".sourceignore")
-        patterns = sources.read_text(ignore_file) or ""
+        patterns = document_cache.read_text(ignore_file) or ""
         # The patterns of a `.sourceignore` are relative to its own folder.
         ignored = _is_excluded_by(patterns, path_parts[depth:], default=ignored)
 

@@ -37,8 +37,9 @@ class RepoPaths:
         """Record a folder and its parents, up to the verified folder."""
         while (real_path := self._real_path(folder)) not in self._by_real_path:
             self._by_real_path[real_path] = folder
-            if folder != self._folder:
-                folder = os.path.dirname(folder) or "."
+            if folder == self._folder:
+                break
+            folder = os.path.dirname(folder) or "."
 
     def _real_path(self, path: str) -> str:
         return os.path.normpath(f"{self._real_folder}/{os.path.relpath(path, self._folder)}")

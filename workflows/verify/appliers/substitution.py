@@ -3,19 +3,20 @@
 This follows fluxcd/pkg/envsubst, which differs from a shell: an empty value takes the default with any operator, `$$`
 is a literal dollar, and an invalid variable fails the whole Kustomization.
 
-A caller creates `PostBuildVariables` for a Kustomization, passes each object to `substitute`, and then reads the problems from
-the attributes. A source of variables is *unreadable* if it is a Secret, or is not in the repository. If no readable
+A caller passes each object to `PostBuildVariables.substitute`, and then reads the problems from the attributes.
+
+A source of variables is *unreadable* if it is a Secret, or is not in the repository. If no readable
 source defines ZONE, the result depends on whether an unreadable one might:
 
                     all sources are readable    a source is unreadable
-    ${ZONE}         "", and ZONE is `unset`     left as it is; ZONE is uncertain, and the object is `unresolved`
+    ${ZONE}         "", and ZONE is unset       left as it is; ZONE is uncertain, and the object is unresolved
     ${ZONE:=lab}    "lab"                       "lab"; ZONE is uncertain
 """
 
 import re
 from collections.abc import Iterable
-from fnmatch import fnmatchcase
 
+from workflows.verify.appliers.string_operators import apply_case_operator, apply_string_function
 from workflows.verify.objects import Object, ObjectKey
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import parse_plain_scalar
@@ -34,8 +35,9 @@ _VARIABLE = re.compile(
 MAX_NESTING = 5
 """The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
 _LITERAL_DOLLAR = "\0"
+"""Hides an escaped `$` from the later passes over nested variables."""
 _UNRESOLVED_DOLLAR = "\1"
-"""Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
+"""Hides the `$` of a variable that stays in the text, so that it is not reported as invalid."""
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
 VariableSource = tuple[YamlNode, Object | None]
@@ -124,48 +126,10 @@ class PostBuildVariables:
 
         value = self.values.get(name, "")
         if case:
-            return _with_case(value, case)
+            return apply_case_operator(value, case)
         if function:
-            return _apply_function(value, function, argument)
+            return apply_string_function(value, function, argument)
         return value or default or ""
-
-
-def _with_case(value: str, case: str) -> str:
-    """Apply a case operator: `^` and `,` raise and lower the first letter, `^^` and `,,` the whole value."""
-    convert = str.upper if case.startswith("^") else str.lower
-    if case in ("^^", ",,"):
-        return convert(value)
-    return convert(value[:1]) + value[1:]
-
-
-def _apply_function(value: str, function: str, argument: str) -> str:
-    """Apply a shell-style string function: `:` slices, `/` replaces, `#` strips a prefix and `%` a suffix."""
-    if function == ":":
-        start, _, length = argument.partition(":")
-        return _substring(value, start, length)
-    if function[0] == "/":
-        old, _, new = argument.partition("/")
-        return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
-
-    lengths = list(range(1, len(value) + 1))
-    if function in ("##", "%%"):  # longest match instead of shortest
-        lengths.reverse()
-    for size in lengths:
-        if function.startswith("#") and fnmatchcase(value[:size], argument):
-            return value[size:]
-        if function.startswith("%") and fnmatchcase(value[-size:], argument):
-            return value[:-size]
-    return value
-
-
-def _substring(value: str, start: str, length: str) -> str:
-    """Evaluate `${NAME:start}` or `${NAME:start:length}`. Bounds that are not plain digits leave the value as it is."""
-    if not start.isdecimal():
-        return value
-    if length and not length.isdecimal():
-        return value
-    rest = value[int(start) :]
-    return rest[: int(length)] if length else rest
 
 
 def _format_scalar(node: YamlNode) -> str:

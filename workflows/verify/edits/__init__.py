@@ -1,6 +1,6 @@
 """What an edit of a pool or a template does, as the API server and the controllers decide it.
 
-- schema.py, webhooks.py, kubeadm_webhooks.py and string_formats.py find what the API server rejects.
+- webhooks.py finds what the API server rejects, by the schemas and by the rules for each kind.
 - stored.py and kubeadm.py give a spec the form in which a controller compares it.
 - effect.py decides whether machines are replaced.
 

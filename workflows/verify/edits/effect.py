@@ -1,63 +1,31 @@
-"""Decide from two manifests of a pool whether its controller replaces the machines.
+"""Decide from two manifests of a pool, `new` and `old`, whether its controller replaces the machines.
 
-Not every edit starts a rollout. A controller compares only certain fields with its machines, such as the version and
-the template references, and it first normalizes them. Each edit that matters becomes a `EditConsequence`. Throughout this
-module, `new` and `old` are the two manifests, and their `adapter` is set only for a supported control plane.
-
-The adapter knows where that kind of control plane keeps each field. So a pool without one is a MachineDeployment. A
-manifest's `version` is its API version, such as v1beta2, whereas `pool_version` returns the Kubernetes version.
-
-`predict_consequences` first collects what applies to every pool: the compared fields, `rollout.after`, the end of a
-pause, and the remediation annotation. A control plane also embeds its kubeadm or Talos configuration, which is compared
-last. A MachineDeployment only refers to a template for that.
+A pool is a MachineDeployment or a control plane. Not every edit starts a rollout: what counts is the version, the
+template references and a few other fields, `rollout.after`, the end of a pause, and the remediation annotation. A
+control plane also embeds its kubeadm or Talos configuration, which is compared last.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from enum import Enum, auto
 from time import time
 from typing import Any
 
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.paths import deployment_strategy_path, rollout_after_path
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
-from workflows.verify.edits import kubeadm
-from workflows.verify.edits.schema import parse_timestamp
-from workflows.verify.edits.stored import (
-    KUBEADM_CONFIG_PATHS,
-    defaulted_spec,
-    normalize_talos_config,
-    stored_kubeadm_config,
-)
-from workflows.verify.edits.values import FieldPath, find_differences, format_field_path, value_at
+from workflows.verify.edits.compared_fields import find_field_effects
+from workflows.verify.edits.consequences import EditConsequence, Effect, short_field_name
+from workflows.verify.edits.kubeadm_effects import find_kubeadm_effects
+from workflows.verify.edits.schema_validation import parse_timestamp
+from workflows.verify.edits.stored import KUBEADM_CONFIG_PATHS
+from workflows.verify.edits.talos_config import normalize_talos_config
+from workflows.verify.edits.values import FieldPath, find_differences, value_at
 from workflows.verify.objects import Object
 
-_MACHINE_SPEC_PATH = ("spec", "template", "spec")
 _MAX_QUOTED_CHARS = 40
 """How much of a `rollout.after` a message quotes. A timestamp fits, but the field may hold any text."""
 IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
-
-
-class Effect(Enum):
-    """What the edit of one field does to a pool's existing machines."""
-
-    REPLACES = auto()
-    MAY_REPLACE = auto()
-    """It depends on the machines, which the manifests do not show."""
-    NOT_APPLIED = auto()
-    """The field configures machines, but the existing ones neither get it nor are replaced for it."""
-
-
-@dataclass(frozen=True, slots=True)
-class EditConsequence:
-    """An edited field of a pool, and its effect on the machines."""
-
-    effect: Effect
-    field_path: FieldPath
-    description: str
-    """The field, and if that is not obvious, why it has this effect. It quotes no value that may be secret."""
 
 
 def predict_consequences(new: Object, old: Object) -> list[EditConsequence]:
@@ -66,73 +34,17 @@ def predict_consequences(new: Object, old: Object) -> list[EditConsequence]:
         return []
 
     effects = [
-        *_field_effects(new, old),
+        *find_field_effects(new, old),
         *_rollout_after_effects(new, old),
         *find_resume_effects(new, old),
         *_remediation_effects(new, old),
     ]
     if new.control_plane_adapter and new.kind in KUBEADM_CONFIG_PATHS:
-        effects += _kubeadm_effects(new, old, new.control_plane_adapter.config_path)
+        effects += find_kubeadm_effects(new, old, new.control_plane_adapter.config_path)
         effects += _certificate_effects(new, old)
     elif new.control_plane_adapter:
         effects += _talos_effects(new, old, new.control_plane_adapter)
     return list(dict.fromkeys(effects))
-
-
-def short_field_name(path: FieldPath) -> str:
-    """Return a short name that ends at the first list index, because a Talos patch may hold secrets in its keys."""
-    head, bracket, _ = format_field_path(path).partition("]")
-    return head.removeprefix("spec.").removeprefix("template.spec.") + bracket
-
-
-def pool_version(pool: Object) -> str:
-    """Return the pool's Kubernetes version as the API server stores it. Empty if it has none."""
-    path_in_spec = _version_path(pool)[1:]
-    version = value_at(defaulted_spec(pool), *path_in_spec)
-    return str(version or "")
-
-
-def _version_path(pool: Object) -> tuple[str, ...]:
-    return pool.control_plane_adapter.version_path if pool.control_plane_adapter else (*_MACHINE_SPEC_PATH, "version")
-
-
-def _field_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
-    for (path, value), (_, old_value) in zip(_compared_fields(new), _compared_fields(old), strict=True):
-        if value != old_value:
-            text = f"{short_field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
-            yield EditConsequence(Effect.REPLACES, path, text)
-
-
-def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
-    """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
-    yield _version_path(pool), pool_version(pool)
-
-    if pool.control_plane_adapter:  # a control plane
-        yield from _reference_fields(pool, pool.control_plane_adapter.infrastructure_path)
-    else:
-        yield from _deployment_fields(pool)
-
-
-def _deployment_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
-    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "bootstrap", "configRef"))
-    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "infrastructureRef"))
-
-    secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
-    if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
-        yield secret_path, pool.root.text(*secret_path) or '""'
-    else:
-        yield secret_path, ""
-    domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
-    yield domain_path, pool.root.text(*domain_path)
-
-
-def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[tuple[FieldPath, str]]:
-    if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
-        yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
-    else:
-        yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
-    for key in ("kind", "name"):
-        yield (*path, key), pool.root.text(*path, key)
 
 
 def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
@@ -155,11 +67,8 @@ def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence
 
 
 def _rollout_after_path(pool: Object) -> FieldPath:
-    return (
-        pool.control_plane_adapter.rollout_after_path
-        if pool.control_plane_adapter
-        else rollout_after_path(pool.version)
-    )
+    adapter = pool.control_plane_adapter
+    return adapter.rollout_after_path if adapter else rollout_after_path(pool.version)
 
 
 def find_resume_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
@@ -179,11 +88,8 @@ def find_pause_field(manifest: Object) -> FieldPath:
 
 
 def _find_on_delete_field(pool: Object) -> FieldPath:
-    strategy_path = (
-        pool.control_plane_adapter.strategy_path
-        if pool.control_plane_adapter
-        else deployment_strategy_path(pool.version)
-    )
+    adapter = pool.control_plane_adapter
+    strategy_path = adapter.strategy_path if adapter else deployment_strategy_path(pool.version)
     path = (*strategy_path, "type")
     return path if pool.root.text(*path) == "OnDelete" else ()
 
@@ -210,73 +116,6 @@ def read_certificate_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
     before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *before, "certificatesExpiryDays")
     return path, value_at(pool.plain_data, *path)
-
-
-def _kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator[EditConsequence]:
-    """Yield the effects of an edited kubeadm configuration, which is at the path `root`.
-
-    The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
-    compared by `joinConfiguration`.
-
-    The old manifest stands in for the configuration of the existing machines. The first case that fits applies:
-
-    1. The joined machines differ from the new configuration, so they are replaced.
-    2. Only the first machine differs. An earlier rollout may have removed it, so the effect is `MAY_REPLACE`.
-    3. No machine differs for the controller. Edits of fields that are not updated in place are then `NOT_APPLIED`.
-    """
-    config = stored_kubeadm_config(new, old)
-    old_config = stored_kubeadm_config(old)
-    version = pool_version(new)
-
-    join_differences = _machine_differences(config, old_config, version, root, ran_init=False)
-    init_differences = _init_machine_differences(config, old_config, version, root)
-
-    if join_differences:
-        caveat = "" if init_differences else " (not the machine that ran kubeadm init, if it still exists)"
-        for path in join_differences:
-            path_in_config = path[len(root) :]
-            changed_paths = kubeadm.find_changed_arguments(config, old_config, path_in_config)
-            for changed_path in changed_paths:
-                field = (*root, *changed_path)
-                yield EditConsequence(Effect.REPLACES, field, short_field_name(field) + caveat)
-            if not changed_paths:
-                yield _reordering_effect(path, old)
-    elif init_differences:
-        path = init_differences[0]
-        text = f"{short_field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
-        yield EditConsequence(Effect.MAY_REPLACE, path, text)
-    else:
-        machine_fields = kubeadm.drop_in_place_fields(config, version)
-        old_machine_fields = kubeadm.drop_in_place_fields(old_config, version)
-        for path in find_differences(machine_fields, old_machine_fields, root):
-            yield EditConsequence(Effect.NOT_APPLIED, path, short_field_name(path))
-
-
-def _machine_differences(
-    config: Any, machine_config: Any, version: str, root: FieldPath, *, ran_init: bool
-) -> list[FieldPath]:
-    """Return the fields in which the controller finds a machine's kubeadm configuration to differ from `config`."""
-    desired = kubeadm.comparable_machine_config(config, version, ran_init=ran_init)
-    actual = kubeadm.comparable_machine_config(machine_config, version, ran_init=ran_init)
-    return list(find_differences(desired, actual, root))
-
-
-def _init_machine_differences(config: Any, old_config: Any, version: str, root: FieldPath) -> list[FieldPath]:
-    """Return the fields for which the machine that ran `kubeadm init` is replaced."""
-    differences = _machine_differences(config, old_config, version, root, ran_init=True)
-    if not differences:
-        return []
-    as_join_config = kubeadm.convert_init_to_join(old_config, config)
-    if not _machine_differences(config, as_join_config, version, root, ran_init=False):
-        return []  # its init settings equal the new join settings
-    return differences
-
-
-def _reordering_effect(path: FieldPath, old: Object) -> EditConsequence:
-    """Return the effect of a list such as `extraArgs` in which only the order has changed."""
-    path_in_spec = path[1:]
-    text = f"{kubeadm.describe_reordering(path_in_spec, old.version)}, to keep the machines"
-    return EditConsequence(Effect.REPLACES, kubeadm.argument_list_path(path), text)
 
 
 def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[EditConsequence]:

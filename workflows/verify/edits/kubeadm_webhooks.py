@@ -7,17 +7,14 @@ some of the webhooks' rules offline, and yields an `AdmissionViolation` for each
 from collections.abc import Iterator
 from typing import Any
 
-from guards.core.gate.machines.versions import parse_version_numbers
 from workflows.verify.edits import kubeadm
 from workflows.verify.edits.effect import read_certificate_expiry_days
 from workflows.verify.edits.kubeadm import CLUSTER_CONFIG, HEALTH_TIMEOUT_PATH, INIT_CONFIG, JOIN_CONFIG
-from workflows.verify.edits.schema import AdmissionViolation, feature_gate_violation
 from workflows.verify.edits.stored import stored_kubeadm_config
-from workflows.verify.edits.values import FieldPath, has_placeholder, list_at, value_at
+from workflows.verify.edits.values import FieldPath, list_at, value_at
+from workflows.verify.edits.violations import AdmissionViolation, feature_gate_violation
 from workflows.verify.objects import Object
 
-_IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
-"""The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
 _UNIQUE_KEYS = {
     (CLUSTER_CONFIG, "apiServer", "extraArgs"): "name",
     (CLUSTER_CONFIG, "controllerManager", "extraArgs"): "name",
@@ -29,12 +26,10 @@ _UNIQUE_KEYS = {
 }
 """The lists of a kubeadm config, each with the key in which its items must differ."""
 _DEFAULT_CA_DAYS = 3650
-_NEWEST_COREDNS = [1, 14, 7]
-"""The newest CoreDNS to which the provider can migrate a Corefile."""
 
 
 def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
-    """Yield the objections to a KubeadmConfigSpec, which is at the path `root` of the object."""
+    """Yield the violations to a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_alternatives(config, root)
     yield from _check_duplicates(config, root)
     yield from _check_partitions(manifest, config, root)
@@ -133,46 +128,3 @@ def check_kubeadm_control_plane(control_plane: Object) -> Iterator[AdmissionViol
         for key, text in reference.items():
             if not text:
                 yield AdmissionViolation((*path, key), "is missing or incomplete")
-
-
-def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolation]:
-    """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
-    root = ("spec", "kubeadmConfigSpec")
-    config = kubeadm.drop_empty_fields(stored_kubeadm_config(new, old))
-    old_config = kubeadm.drop_empty_fields(stored_kubeadm_config(old))
-
-    for part in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
-        if value_at(old_config, part) and not value_at(config, part):
-            problem = "must keep at least one field in a control plane that exists"
-            yield AdmissionViolation((*root, part), problem, rule="immutable")
-
-    for field in _IMMUTABLE_CLUSTER_FIELDS:
-        value = value_at(config, CLUSTER_CONFIG, field)
-        old_value = value_at(old_config, CLUSTER_CONFIG, field)
-        if value != old_value:
-            # A variable such as ${ENDPOINT} may stand for the same value.
-            is_certain = not has_placeholder(value) and not has_placeholder(old_value)
-            problem = "must not change in a control plane that exists"
-            yield AdmissionViolation((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
-
-    has_external_etcd = bool(value_at(config, CLUSTER_CONFIG, "etcd", "external"))
-    had_external_etcd = bool(value_at(old_config, CLUSTER_CONFIG, "etcd", "external"))
-    if has_external_etcd != had_external_etcd:
-        yield AdmissionViolation(
-            (*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable"
-        )
-    if not new.annotation_node("controlplane.cluster.x-k8s.io/skip-coredns"):
-        yield from _check_coredns_update(config, old_config, root)
-
-
-def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
-    path = (CLUSTER_CONFIG, "dns", "imageTag")
-    version = parse_version_numbers(str(value_at(config, *path) or ""))
-    old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))
-    if not version or not old_version or version == old_version:
-        return
-
-    if version < old_version:
-        yield AdmissionViolation((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
-    elif version[:3] > _NEWEST_COREDNS:
-        yield AdmissionViolation((*root, *path), "may be too new for the provider to migrate", is_certain=False)

@@ -4,13 +4,14 @@ Controllers compare stored specs, not manifests. For example, a webhook turns `v
 adding the `v` in git changes nothing. Both versions of a manifest are brought into this form before they are compared.
 """
 
-import json
 from typing import Any
 
 from guards.kube.access import CLUSTER
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.verify.edits import kubeadm
+from workflows.verify.edits.kubeadm_conversion import from_v1beta1
 from workflows.verify.edits.schema import apply_schema_defaults, get_spec_schema
+from workflows.verify.edits.talos_config import normalize_talos_config
 from workflows.verify.edits.values import dict_at, value_at, with_defaults, with_value
 from workflows.verify.objects import Object
 
@@ -79,7 +80,7 @@ def stored_kubeadm_config(manifest: Object, old: Object | None = None) -> Any:
     if manifest.version != "v1beta1":
         return config
     old_config = stored_kubeadm_config(old) if old else None
-    return kubeadm.from_v1beta1(config, old_config)
+    return from_v1beta1(config, old_config)
 
 
 def comparable_spec(manifest: Object, old: Object | None = None) -> dict[str, Any]:
@@ -108,36 +109,3 @@ def _with_template_rollout_defaults(spec: dict[str, Any], version: str, old: Obj
         # Removing a `rollout` that only repeated the default does not count as an edit.
         spec = with_defaults(spec, {"template": {"spec": _DEFAULT_ROLLOUT}})
     return spec
-
-
-def normalize_talos_config(config: Any, name: str = "") -> Any:
-    """Return a TalosConfigSpec as its Go type keeps it. The providers tell an empty list from an absent one."""
-    if name == "value":  # `name` is the key under which the recursion found `config`
-        return _normalize_patch_value(config)
-    if isinstance(config, list):
-        return [normalize_talos_config(child) for child in config]
-    if not isinstance(config, dict):
-        return config
-
-    fields = {}
-    for key, child in config.items():
-        value = normalize_talos_config(child, key)
-        if value is None:
-            continue
-        is_pointer = key in ("value", "imageFactory")  # Go keeps an empty value behind a pointer
-        if is_pointer or value not in ("", {}):
-            fields[key] = value
-    return fields
-
-
-def _normalize_patch_value(value: Any) -> str | None:
-    """Return a patch's `value` as raw JSON. There a null field differs from an absent one, and 1.0 equals 1."""
-    if value is None:
-        return None
-    normalized = json.loads(json.dumps(value), parse_float=_parse_number)
-    return json.dumps(normalized, sort_keys=True)
-
-
-def _parse_number(text: str) -> float:
-    number = float(text)
-    return int(number) if number.is_integer() else number

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from workflows.verify.edits import kubeadm
-from workflows.verify.edits.schema import AdmissionViolation
 from workflows.verify.edits.values import FieldPath, dict_at, has_placeholder, list_at
+from workflows.verify.edits.violations import AdmissionViolation
 
 _DURATION = r"[-+]?(0|((\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h))+)"
 

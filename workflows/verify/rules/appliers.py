@@ -17,8 +17,8 @@ from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.cli_hints import cli_hint
 from workflows.verify import shell
-from workflows.verify.appliers.arrivals import is_applier
 from workflows.verify.appliers.model import Applier, ExternalSource
+from workflows.verify.appliers.rendering import is_applier
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.verify.rules import topology

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.wording import join_truncated
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.verify.edits.effect import Effect
+from workflows.verify.edits.consequences import Effect
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import git_diff_command, pair_with_base_objects

@@ -10,7 +10,7 @@ from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.shared import sentences
 from workflows.verify.appliers.model import Applier
-from workflows.verify.edits.effect import Effect
+from workflows.verify.edits.consequences import Effect
 from workflows.verify.edits.values import FieldPath
 from workflows.verify.findings import VerifyFinding, make_error
 from workflows.verify.objects import Object

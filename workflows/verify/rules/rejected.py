@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from workflows.verify.edits.schema import AdmissionViolation
 from workflows.verify.edits.values import value_at
+from workflows.verify.edits.violations import AdmissionViolation
 from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
