@@ -14,7 +14,7 @@ from guards.kube.permits import with_status
 from guards.kube.policy_probe import PolicyProblem, probe_enforcement
 from guards.kube.ports import ManagementCluster
 from workflows.live.policy_liveness import Liveness, PolicyTestResult, check_policy
-from workflows.manifests.admission import protection
+from workflows.manifests.admission import protection_cel
 
 
 def prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
@@ -48,11 +48,11 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     if gate.not_found_message:
         return PolicyProblem(gate.not_found_message)
 
-    body = with_status(gate, {"message": protection.PROBE_MESSAGE})
+    body = with_status(gate, {"message": protection_cel.PROBE_MESSAGE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
-        if protection.PROBE_MESSAGE in str(error):
+        if protection_cel.PROBE_MESSAGE in str(error):
             return None
         return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
     return PolicyProblem("no admission policy rejected the probe")

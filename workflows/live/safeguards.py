@@ -23,7 +23,7 @@ from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.live.base_document import Document
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.situation import Situation
-from workflows.manifests.admission.protection import BUDGET_LABEL
+from workflows.manifests.admission.protection_cel import BUDGET_LABEL
 
 
 class Safeguards(Document):

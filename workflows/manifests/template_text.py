@@ -20,12 +20,11 @@ import json
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any, NamedTuple
 
 from workflows.manifests import captions
 from workflows.manifests.metadata import Manifest
-from workflows.yamls import plain
+from workflows.manifests.yaml_scalars import can_be_literal_block, format_scalar
 
 MAX_LINE_WIDTH = 120
 _SHORT_ITEM_WIDTH = 32
@@ -34,8 +33,6 @@ _ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
 _BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "templateRef"}
 """Keys whose mapping never shares one line: containers, the parameters of a run, and steps."""
-_FRAGILE_WHITESPACE = re.compile(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z")
-"""Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
 _NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
 _NO_ALIASES = ""
@@ -117,7 +114,7 @@ class _Writer:
 
     def _write_entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
         """Return the lines of a key and its value, or an alias if the same entry has been written before."""
-        line = _Line(f"{indent}{_format_scalar(key, in_flow=False)}:")
+        line = _Line(f"{indent}{format_scalar(key, in_flow=False)}:")
         if key in _NEVER_ALIASED_KEYS:
             owner = _NO_ALIASES
         if key == "when" and isinstance(value, str):
@@ -148,14 +145,14 @@ class _Writer:
         3. Flow style over several lines, for a long list of short items.
         4. Block style, in which each entry or item starts a line and is written by these same rules.
         """
-        if isinstance(value, str) and _can_be_literal_block(value):
+        if isinstance(value, str) and can_be_literal_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
             return [line, *_indent_lines(value.splitlines(), f"{indent}  ")]
 
         if _has_children(value):
             line.value = _try_one_line(value, line.head)
         else:
-            line.value = _format_scalar(value, in_flow=False)
+            line.value = format_scalar(value, in_flow=False)
         if line.value:
             return [line]
 
@@ -231,43 +228,15 @@ def _try_one_line(value: Any, head: str) -> str:
 
 def _try_flow_style(value: Any) -> str:
     """Return a value in flow style, or "" if it has a part that needs lines of its own."""
-    if isinstance(value, str) and _can_be_literal_block(value):
+    if isinstance(value, str) and can_be_literal_block(value):
         return ""
     if not _has_children(value):
-        return _format_scalar(value, in_flow=True)
+        return format_scalar(value, in_flow=True)
     if isinstance(value, list):
         items = [_try_flow_style(item) for item in value]
         return f"[{', '.join(items)}]" if all(items) else ""
 
-    entries = {_format_scalar(key, in_flow=True): _try_flow_style(item) for key, item in value.items()}
+    entries = {format_scalar(key, in_flow=True): _try_flow_style(item) for key, item in value.items()}
     if value.keys() & _BLOCK_STYLE_KEYS or not all(entries.values()):
         return ""
     return "{" + ", ".join(f"{key}: {item}" for key, item in entries.items()) + "}"
-
-
-def _can_be_literal_block(text: str) -> bool:
-    """Return whether a text of several lines survives as a literal block, also if an editor trims trailing spaces."""
-    is_printable = re.sub(r"[\n\t]", "", text).isprintable()
-    return "\n" in text and is_printable and not _FRAGILE_WHITESPACE.search(text)
-
-
-def _format_scalar(value: Any, *, in_flow: bool) -> str:
-    return _format_string(value, in_flow) if isinstance(value, str) else _dump_scalar(value)
-
-
-@lru_cache(4096)
-def _format_string(text: str, in_flow: bool) -> str:
-    """Return a string with the quotes that it needs. `in_flow` says that it stands inside `[...]` or `{...}`."""
-    has_flow_separator = in_flow and re.search("[,:]", text) is not None
-    if plain.is_safe_unquoted(text) and not has_flow_separator:
-        return text
-    if '"' in text and text.isprintable():
-        return "'" + text.replace("'", "''") + "'"
-    if re.fullmatch(r"[ -~\n]*", text):  # printable ASCII and line breaks, which JSON quotes as YAML does
-        return json.dumps(text)
-    return _dump_scalar(text)
-
-
-def _dump_scalar(value: Any) -> str:
-    """Return a scalar as PyYAML writes it in a list, without the leading dash and the line break."""
-    return plain.dump([value])[len("- ") : -1]

@@ -9,7 +9,7 @@ Its `TrialMethod` depends on the hook:
 - OPAQUE: the template cannot be rewritten safely, so it gets no trial.
 
 `build_trial_template` copies the template without its retries, locks and outputs. For IMPORTS and STARTED, it then
-replaces the command of every container, including sidecars (`_disable_user_code`), and removes the inputs that nothing
+replaces the command of every container, including sidecars (`disable_user_code`), and removes the inputs that nothing
 reads any more (`_drop_unused_inputs`). Drills are described in docs/hooks.md#drills.
 """
 
@@ -21,57 +21,17 @@ from guards.kube.access import SECRET
 from guards.shared.trials import TrialMethod
 from workflows.manifests.hook_needs import find_pod_dependencies
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.pod_security import restricted_container_context
-from workflows.manifests.script_imports import find_required_modules
+from workflows.manifests.trial_commands import disable_user_code
 from workflows.site import Site
 
 _DROPPED_KEYS = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
 """The fields that a trial omits, so that it is not retried, takes no lock and leaves no cached result."""
-_CODE_KEYS = ("command", "args", "source", "lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
 _PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
 """Matches a `podSpecPatch` that could put a command of the user's back into the pod."""
 _RUN_ONLY_VARIABLES = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
 """Matches a tag that may read inputs. The group is NAME for `{{inputs.parameters.NAME}}`, and otherwise empty."""
-
-_VOLUME = "capi-rollout-trial"
-_NO_OP_PATH = "/var/run/capi-rollout-trial/nothing"
-_INSTALL_NO_OP = f"""\
-import shutil
-loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in line)
-shutil.copy(loader, "{_NO_OP_PATH}")
-"""
-"""The script of the init container that provides the no-op program.
-
-The program must run in any image, even without a shell. It is a copy of glibc's loader, which needs no library.
-"""
-MODULES_ENV_VAR = "CAPI_ROLLOUT_TRIAL_MODULES"
-"""The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
-_FIND_MODULES = f"""\
-import importlib.machinery, importlib.util, os, sys
-
-
-def is_found(module):
-    # Only a namespace package is entered: a submodule of any other may be made by its code, which must not run.
-    first, *rest = module.split(".")
-    spec = importlib.util.find_spec(first)
-    for name in rest:
-        if spec is None or spec.origin or not spec.submodule_search_locations:
-            break
-        places = list(importlib.import_module(spec.name).__path__)
-        spec = importlib.machinery.PathFinder.find_spec(spec.name + "." + name, places)
-    return spec is not None
-
-
-missing = ", ".join(module for module in os.environ["{MODULES_ENV_VAR}"].split() if not is_found(module))
-if missing:
-    text = "its image has no Python module " + missing
-    print(text, file=sys.stderr)
-    with open("/dev/termination-log", "w") as log:
-        log.write(text)
-    sys.exit(1)
-"""
 
 
 def build_trial_template(site: Site, hook: Manifest, *, calls_hook: bool) -> tuple[TrialMethod, Manifest]:
@@ -101,39 +61,10 @@ def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMet
     if not has_container or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
         return TrialMethod.OPAQUE, {}
 
-    method = _disable_user_code(site, trial)
+    method = disable_user_code(site, trial)
     _drop_unused_variables(trial)
     _drop_unused_inputs(trial)
     return method, trial
-
-
-def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
-    """Change the template in place so that no container runs the user's code, and return the trial's method."""
-    helpers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
-    python_modules = find_required_modules(trial)
-    if python_modules is not None:
-        trial["script"] = _build_import_check(trial["script"], python_modules)
-        _replace_commands(site, trial, helpers)
-        return TrialMethod.IMPORTS
-
-    if "containerSet" in trial:
-        trial["containerSet"].pop("retryStrategy", None)
-        main_containers = trial["containerSet"]["containers"]
-    else:
-        main_containers = [trial.get("script") or trial["container"]]
-    _replace_commands(site, trial, [*helpers, *main_containers])
-    if "script" in trial:
-        trial["script"].setdefault("source", "# not run")
-    return TrialMethod.STARTED
-
-
-def _build_import_check(script: Manifest, modules: list[str]) -> Manifest:
-    """Return a copy of the script's container in which the same interpreter only looks for these modules."""
-    check = {key: value for key, value in script.items() if key not in _CODE_KEYS}
-    check["command"] = script["command"]
-    check["env"] = [*script.get("env", []), {"name": MODULES_ENV_VAR, "value": " ".join(modules)}]
-    check["source"] = _FIND_MODULES
-    return check
 
 
 def _drop_unused_variables(trial: Manifest) -> None:
@@ -182,28 +113,3 @@ def required_secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
         if need.kind == SECRET and is_printable:
             pairs.append((need.name, need.key))
     return tuple(pairs)
-
-
-def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
-    """Make these containers run the no-op program, and add the init container that puts it on a shared volume."""
-    if not containers:
-        return
-
-    mount = {"name": _VOLUME, "mountPath": _NO_OP_PATH.rpartition("/")[0]}
-    for container in containers:
-        for key in (*_CODE_KEYS, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
-            container.pop(key, None)
-        container["command"] = [_NO_OP_PATH, "--version"]
-        container["volumeMounts"] = [*container.get("volumeMounts", []), dict(mount)]
-
-    installer = {
-        "name": _VOLUME,
-        "image": site.image.reference,
-        "imagePullPolicy": "IfNotPresent",
-        "command": ["python", "-c", _INSTALL_NO_OP],
-        "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
-        "securityContext": restricted_container_context(),
-        "volumeMounts": [mount],
-    }
-    trial["initContainers"] = [installer, *trial.get("initContainers", [])]
-    trial["volumes"] = [*trial.get("volumes", []), {"name": _VOLUME, "emptyDir": {}}]

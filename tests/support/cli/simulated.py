@@ -10,7 +10,7 @@ from guards.shared.naming import DRILL_TEMPLATE
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.simulator.management import Management
 from tests.support.status.world import Person, node, run
-from workflows.plan.ahead import NODE
+from workflows.plan.self_managed import NODE
 
 TEMPLATE = {
     "apiVersion": "argoproj.io/v1alpha1",

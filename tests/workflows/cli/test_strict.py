@@ -20,7 +20,7 @@ from tests.support.plan.removals import commit, without
 from tests.support.simulator import strict
 from tests.support.verify.trees import CLUSTER
 from tests.workflows.cli.test_protect import account, site
-from workflows.manifests.admission import deletion, namespaces
+from workflows.manifests.admission import deletion, health_hints, namespaces
 from workflows.manifests.admission import health as hints
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, build_gate_files
 from workflows.plan.document import of_files
@@ -101,12 +101,12 @@ def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run,
         assert f"delete validatingadmissionpolicybinding {name}\n" in printed
 
 
-@pytest.mark.parametrize("listed", [0, hints.MAX_CLUSTER_HINTS])
+@pytest.mark.parametrize("listed", [0, health_hints.MAX_CLUSTER_HINTS])
 @pytest.mark.parametrize(("protect", "surplus", "held"), [("strict", 1, True), ("strict", 0, False), (True, 1, False)])
 def test_argo_cd_health_message_reports_a_held_scale_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listed: int, protect: object, surplus: int, held: bool
 ) -> None:
-    monkeypatch.setattr(hints, "MAX_CLUSTER_HINTS", listed)
+    monkeypatch.setattr(health_hints, "MAX_CLUSTER_HINTS", listed)
     config = site(tmp_path, enforce=True, protect=protect, soak="30m")
     (lua,) = (each for kind, each in hints.build_health_checks(config).items() if kind.name == "MachineDeployment")
     pool = at("created", DEPLOYMENTS)

@@ -14,6 +14,7 @@ from lupa.lua51 import LuaError
 from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object, health
 from workflows.manifests.admission import health as hints
+from workflows.manifests.admission import health_hints
 from workflows.site import Site
 
 KEY = "resource.customizations.health."
@@ -150,12 +151,12 @@ def test_health_message_mentions_the_gate_only_if_an_enforced_pool_has_a_pending
     assert "held" not in health(ours[kind], pool)[1]
 
 
-@pytest.mark.parametrize("listed", [0, hints.MAX_CLUSTER_HINTS])
+@pytest.mark.parametrize("listed", [0, health_hints.MAX_CLUSTER_HINTS])
 @pytest.mark.parametrize("exempt", ["MachineDeployment", "TalosControlPlane"])
 def test_argo_cd_health_message_does_not_report_exempt_pool_as_held_by_the_gate(
     site: Site, exempt: str, listed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hints, "MAX_CLUSTER_HINTS", listed)
+    monkeypatch.setattr(health_hints, "MAX_CLUSTER_HINTS", listed)
     pools = {
         "MachineDeployment": at("workers-gone", DEPLOYMENTS),
         "TalosControlPlane": at("control-plane-deleting", CONTROL_PLANES),

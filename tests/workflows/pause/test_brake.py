@@ -16,6 +16,7 @@ from guards.simulator.deployments import create_machine_set
 from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
+from workflows.pause.annotation import BRAKE_VALUE_PREFIX, FIELD_MANAGER, read_brake_author
 from workflows.pause.command import ongoing_work_warnings
 
 
@@ -181,7 +182,7 @@ def test_release_command_undoes_the_annotation_changes_of_the_brake_command(roll
     assert [each.annotations for each in records] == before
 
 
-@pytest.mark.parametrize("value", ["true", "", "disk swap", f"{pause.BRAKE_VALUE_PREFIX}a colleague"])
+@pytest.mark.parametrize("value", ["true", "", "disk swap", f"{BRAKE_VALUE_PREFIX}a colleague"])
 def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_changed(
     rolling: Person, value: str
 ) -> None:
@@ -222,12 +223,12 @@ def test_release_removes_brake_annotations_written_by_an_earlier_version(rolling
 @pytest.mark.parametrize(
     ("kind", "value", "marker", "managers", "by"),
     [
-        pytest.param("MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout"], "jo", id="ours"),
+        pytest.param("MachineSet", f"{BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout"], "jo", id="ours"),
         pytest.param(
-            "MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["kubectl-edit"], "", id="our value, copied by hand"
+            "MachineSet", f"{BRAKE_VALUE_PREFIX}jo", None, ["kubectl-edit"], "", id="our value, copied by hand"
         ),
         pytest.param(
-            "MachineSet", f"{pause.BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout", "kubectl"], "", id="shared by apply"
+            "MachineSet", f"{BRAKE_VALUE_PREFIX}jo", None, ["capi-rollout", "kubectl"], "", id="shared by apply"
         ),
         pytest.param("MachineDeployment", "true", None, [], "", id="by hand"),
         pytest.param("MachineDeployment", "true", "jo", ["capi-rollout"], "jo", id="earlier release"),
@@ -248,8 +249,8 @@ def test_annotations_and_field_managers_show_whether_the_brake_command_paused_an
         "annotations": {key: each for key, each in given.items() if each is not None},
         "managedFields": [entry("argocd", "other"), *(entry(each, PAUSED_ANNOTATION) for each in managers)],
     }
-    assert pause.read_brake_author({"kind": kind, "metadata": metadata}) == by
+    assert read_brake_author({"kind": kind, "metadata": metadata}) == by
 
 
 def test_field_manager_constant_matches_the_api_clients_user_agent() -> None:
-    assert calls._USER_AGENT.partition("/")[0] == pause.FIELD_MANAGER
+    assert calls._USER_AGENT.partition("/")[0] == FIELD_MANAGER
