@@ -89,8 +89,8 @@ def test_without_the_setting_no_machine_goes_and_the_hold_names_the_setting(name
 @pytest.mark.parametrize(
     ("field", "value"),
     [
-        ("unusable", NoCredential("no talosconfig")),
-        ("unusable", BadCredential("the client certificate has expired")),
+        ("credential_error", NoCredential("no talosconfig")),
+        ("credential_error", BadCredential("the client certificate has expired")),
         ("roles", ("os:reader",)),
     ],
     ids=["missing", "expired", "may not reboot"],
