@@ -33,7 +33,7 @@ from guards.shared.preconditions import WORKLOADS_ENTRY, parse_probes
 from guards.shared.storage import parse_storage
 from guards.shared.text import did_you_mean, short_repr
 from guards.shared.volumes import parse_volumes
-from guards.shared.windows import parse_windows
+from guards.shared.window_parsing import parse_windows
 
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""

@@ -11,26 +11,16 @@ The parser turns `a: [1]` into the events mapping start, scalar, sequence start,
 each consumes exactly the events of its own node. `yaml_scalars` decides which type an unquoted value has.
 """
 
-import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import yaml
 
 from guards.shared.located import SourceLocation, YamlNode
-from guards.shared.yaml_scalars import parse_plain_scalar
+from guards.shared.yaml_errors import InvalidYaml, YamlLimitExceeded, syntax_error, translate_syntax_error
+from guards.shared.yaml_tags import build_scalar, is_plain
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_CORE_TAG_PREFIX = "tag:yaml.org,2002:"
-_TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
-    "int": (int,),
-    "float": (float, int),
-    "bool": (bool,),
-    "null": (type(None),),
-}
-"""The allowed Python types for each YAML core tag."""
-_MAX_QUOTED_CHARS = 40
-"""How much of an invalid value an error message quotes."""
 
 MAX_ALIASED_VALUES = 100_000
 """The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
@@ -38,18 +28,6 @@ MAX_YAML_VALUES = 3_000_000
 """The maximum number of YAML values in one verified repository: about 50,000 manifests, ten seconds and 400 MiB."""
 MAX_YAML_DEPTH = 200
 """The maximum nesting depth of one document. Large CustomResourceDefinitions need a fraction of it."""
-
-
-class YamlLimitExceeded(Exception):
-    """Raised if the YAML files being read exceed a resource limit. The message names the limit."""
-
-
-class InvalidYaml(Exception):
-    """Raised for a syntax error. `place` is its file and line."""
-
-    def __init__(self, place: SourceLocation, reason: str) -> None:
-        super().__init__(reason)
-        self.place = place
 
 
 class ValueQuota:
@@ -76,35 +54,11 @@ def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuo
                 if node.value is not None:
                     yield node
     except yaml.MarkedYAMLError as error:
-        line_index = _find_error_line(error)
-        place = SourceLocation(path, line_offset + line_index + 1)
-        parts = (error.context, error.problem, _whitespace_hint(text, line_index))
-        raise InvalidYaml(place, " ".join(part for part in parts if part)) from error
+        raise translate_syntax_error(error, text, path, line_offset) from error
     except yaml.reader.ReaderError as error:
         bytes_before = text.encode()[: error.position]  # libyaml counts bytes
         place = SourceLocation(path, line_offset + bytes_before.count(b"\n") + 1)
         raise InvalidYaml(place, f"{error.reason} (character {error.character!r})") from error
-
-
-def _find_error_line(error: yaml.MarkedYAMLError) -> int:
-    """Return the line to report for a syntax error, counted from 0."""
-    mark = error.problem_mark
-    if error.context and re.search("quoted|flow", error.context):
-        # An unclosed quote or bracket is detected far below, so report where it opens.
-        mark = error.context_mark
-    assert mark is not None
-    return mark.line
-
-
-def _whitespace_hint(text: str, line_index: int) -> str:
-    """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
-    lines = text.split("\n", line_index + 1)
-    nearby = lines[max(line_index - 1, 0) : line_index + 1]
-    if any(re.match(" *\t", line) for line in nearby):
-        return "(a tab is used for indentation; use spaces)"
-    if any("\xa0" in line for line in nearby):
-        return "(there is a no-break space, U+00A0; use a space)"
-    return ""
 
 
 class _Anchor(NamedTuple):
@@ -149,7 +103,7 @@ class _DocumentBuilder:
             raise RecursionError(f"more than {MAX_YAML_DEPTH} levels")
 
         if isinstance(event, yaml.ScalarEvent):
-            node = _build_scalar(event, place)
+            node = build_scalar(event, place)
         elif isinstance(event, yaml.MappingStartEvent):
             node = YamlNode(self._build_mapping(), place)
         else:
@@ -163,15 +117,15 @@ class _DocumentBuilder:
     def _resolve_alias(self, event: Any) -> YamlNode:
         """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
-            raise _syntax_error(event, "undefined alias")
+            raise syntax_error(event, "undefined alias")
         anchored = self._anchors[event.anchor]
         if anchored is None:
-            raise _syntax_error(event, "an alias that contains itself")
+            raise syntax_error(event, "an alias that contains itself")
 
         node, size = anchored
         self._aliased_values += size
         if self._aliased_values > MAX_ALIASED_VALUES:
-            raise _syntax_error(event, f"aliases that stand for more than {MAX_ALIASED_VALUES:,} values")
+            raise syntax_error(event, f"aliases that stand for more than {MAX_ALIASED_VALUES:,} values")
         self._count_values(size)
         return node
 
@@ -194,10 +148,10 @@ class _DocumentBuilder:
         while not isinstance(key := next(self._events), yaml.MappingEndEvent):
             name = self._read_key(key)
             value = self._build_node(next(self._events), key.start_mark.line)
-            if name == "<<" and isinstance(key, yaml.ScalarEvent) and _is_plain(key):
+            if name == "<<" and isinstance(key, yaml.ScalarEvent) and is_plain(key):
                 merged += _mappings_to_merge(key, value)
             elif name in entries:  # libraries silently keep the last one, but a human may read the first
-                raise _syntax_error(key, f"key {name!r} is given twice")
+                raise syntax_error(key, f"key {name!r} is given twice")
             else:
                 entries[name] = value
 
@@ -212,7 +166,7 @@ class _DocumentBuilder:
             if not isinstance(value, dict | list):
                 return str(value)
         if not isinstance(event, yaml.ScalarEvent):
-            raise _syntax_error(event, "a key that is not text")
+            raise syntax_error(event, "a key that is not text")
         if event.anchor:
             node = YamlNode(event.value, SourceLocation(self._path, self._line_offset + 1))
             self._anchors[event.anchor] = _Anchor(node, size=1)
@@ -223,51 +177,5 @@ def _mappings_to_merge(key: Any, value: YamlNode) -> list[YamlNode]:
     """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
     nodes = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(node.value, dict) for node in nodes):
-        raise _syntax_error(key, "`<<` of something that is not a mapping")
+        raise syntax_error(key, "`<<` of something that is not a mapping")
     return nodes
-
-
-def _syntax_error(event: Any, reason: str) -> yaml.MarkedYAMLError:
-    return yaml.composer.ComposerError(None, None, reason, event.start_mark)
-
-
-def _is_plain(event: Any) -> bool:
-    """Return whether a scalar event is unquoted, so that YAML infers its type from its text."""
-    return bool(event.implicit[0])
-
-
-def _build_scalar(event: Any, place: SourceLocation) -> YamlNode:
-    value = _scalar_value(event)
-    raw_text = ""
-    if event.tag is None and isinstance(value, bool | int | float):
-        raw_text = event.value  # the value alone loses a spelling such as `off` or `1.10`
-    return YamlNode(value, place, style=event.style or "", raw_text=raw_text, tag=_tag_to_keep(event.tag))
-
-
-def _tag_to_keep(full_tag: str | None) -> str:
-    """Return a tag such as `!secret` or `!!binary`. Return "" for a URI, or if the value's type shows the tag."""
-    if full_tag is None:
-        return ""
-    tag = full_tag.replace(_CORE_TAG_PREFIX, "!!")
-    kind = tag.removeprefix("!!")
-    if kind == "str" or kind in _TYPES_BY_TAG:
-        return ""
-    return tag if tag.startswith("!") else ""
-
-
-def _scalar_value(event: Any) -> Any:
-    """Return the Python value of a scalar event, according to its tag and its quoting."""
-    if event.tag is None:
-        return parse_plain_scalar(event.value) if _is_plain(event) else _scalar_text(event)
-    kind = event.tag.removeprefix(_CORE_TAG_PREFIX)
-    if kind not in _TYPES_BY_TAG:
-        return _scalar_text(event)  # unknown tags such as `!secret` or `!vault` are plain data
-    value = parse_plain_scalar(event.value)
-    if type(value) not in _TYPES_BY_TAG[kind]:
-        raise _syntax_error(event, f"{event.value[:_MAX_QUOTED_CHARS]!r} is not a valid {kind}")
-    return value
-
-
-def _scalar_text(event: Any) -> Any:
-    """Return a scalar's text with NUL replaced by a visible symbol, since paths and arguments cannot contain NUL."""
-    return event.value.replace("\0", "\N{SYMBOL FOR NULL}")

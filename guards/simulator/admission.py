@@ -2,25 +2,6 @@
 
 Before a simulated controller removes a machine, it calls one of the `admits_` methods, where a real one would send a
 request. The write is admitted if a permit or an operator's override covers it, or if its pool is exempt.
-
-The real policy reads the time from a timestamp that the API server adds to the written object. A DELETE writes no
-object, so the policy *has no clock* for it and cannot check an expiry. `delete=True` selects that case.
-
-A run *probes* the gate by writing `status.probe`. The policy always denies that write, and describes itself in the
-denial.
-
-Each gated write has its own method:
-
-- `admits_leaving` and `admits_delete`: a provider annotates or deletes a control-plane Machine. The permit names that
-  Machine.
-- `admits_replicas`: Cluster API scales a MachineSet down. The permit names the MachineSet and a `floor`. With three
-  replicas, a floor of two lets one worker go.
-- `admits_switch_to`: Cluster API starts to roll a pool out to another MachineSet.
-- `validate_permit_status`: the RolloutPermit's own status is written.
-
-The methods for removals first decide whether the write needs a permit. If so, they look for an *entry*, a permit
-or an override, that covers it. `_apply_binding` has the last word. A `record` here is the simulator's form of a
-Kubernetes object, not the record of a replacement.
 """
 
 from collections.abc import Callable
@@ -31,6 +12,7 @@ from datetime import datetime
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
 from guards.shared.strict import ScaleDownGatedPools
+from guards.simulator.grants import Grants, unrevoked_permits
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 
 ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
@@ -47,9 +29,7 @@ class PermitRevision:
     """
 
     written_at_second: float
-    """The simulated second of the write."""
     resource_version: int
-    """The resourceVersion."""
     status: Object | None
 
 
@@ -101,16 +81,12 @@ class Admission:
                 return revision
         return PermitRevision(written_at_second=0, resource_version=0, status=None)
 
-    def admits_leaving(self, machine: MachineRecord, *, delete: bool = False) -> bool:
+    def admits_leaving(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the provider take this control-plane Machine out of service.
 
         The provider does that by setting the Machine's etcd-leaving or update-in-progress annotation.
         """
-        if machine.deleted is not None:
-            return self._apply_binding(is_valid=True)
-        if any(_is_unspent(entry, machine) for entry in self._entries_for(machine, delete=delete)):
-            return self._apply_binding(self.should_store_write(machine))
-        return self._apply_binding(self._is_ungated(machine.owner, delete=delete))
+        return self._admits_removal(machine, self._unexpired_grants())
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
@@ -118,8 +94,15 @@ class Admission:
             return True
         has_hook = self.pre_terminate_hook in machine.annotations
         if has_hook and not _is_remediated(machine):
-            return self.admits_leaving(machine, delete=True)
+            return self._admits_removal(machine, self._grants_for_delete())
         return self._apply_binding(is_valid=True)
+
+    def _admits_removal(self, machine: MachineRecord, grants: Grants) -> bool:
+        if machine.deleted is not None:
+            return self._apply_binding(is_valid=True)
+        if grants.allow_removal(machine):
+            return self._apply_binding(self.should_store_write(machine))
+        return self._apply_binding(self._is_ungated(machine.owner, grants))
 
     def admits_replicas(self, machine_set: MachineSetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
@@ -129,9 +112,10 @@ class Admission:
         if not self._needs_permit_to_scale(machine_set, replicas):
             return self._apply_binding(is_valid=True)
 
-        if any(_covers_scale_down(entry, machine_set, replicas, ready) for entry in self._entries_for(machine_set)):
+        grants = self._unexpired_grants()
+        if grants.allow_scale_down(machine_set, replicas, ready):
             return self._apply_binding(self.should_store_write(machine_set))
-        return self._apply_binding(self._is_ungated(machine_set.owner))
+        return self._apply_binding(self._is_ungated(machine_set.owner, grants))
 
     def _needs_permit_to_scale(self, machine_set: MachineSetRecord, replicas: int) -> bool:
         """Return whether this is a step of a rollout, or a scale-down that removes machines of a held pool."""
@@ -153,7 +137,7 @@ class Admission:
         current = status.get("currentSets", {}).get(pool.name, machine_set)
         if current == machine_set:
             return self._apply_binding(is_valid=True)
-        may_switch = self._is_ungated(pool) or self._current_sets_expired(status)
+        may_switch = self._is_ungated(pool, self._unexpired_grants()) or self._current_sets_expired(status)
         return self._apply_binding(may_switch)
 
     def _apply_binding(self, is_valid: bool) -> bool:
@@ -175,7 +159,7 @@ class Admission:
         permit cannot be used for a newer spec.
         """
         expiries = [status.get("currentSetsExpireAt")]
-        for permit in _unrevoked_permits(status):
+        for permit in unrevoked_permits(status):
             if permit["kind"] == "MachineSet":
                 expiries.append(permit.get("expiresAt"))
         return all(self._has_expired(expiry) for expiry in expiries)
@@ -185,35 +169,30 @@ class Admission:
             return False
         return self._wall_clock() >= datetime.fromisoformat(expiry)
 
-    def _active_overrides(self, *, delete: bool) -> Object:
-        """Return the overrides in effect by KIND/NAME. An override with an expiry never admits a DELETE."""
+    def _unexpired_grants(self) -> Grants:
         status = self.cached_revision.status or {}
-        in_effect = {}
-        for target, entry in (status.get("overrides") or {}).items():
-            if delete and self.is_expiry_enforced and "expiresAt" in entry:
-                continue
-            if not self._has_expired(entry.get("expiresAt")):
-                in_effect[target] = entry
-        return in_effect
+        overrides = status.get("overrides") or {}
+        return Grants(
+            permits=[permit for permit in unrevoked_permits(status) if not self._has_expired(permit.get("expiresAt"))],
+            overrides={key: entry for key, entry in overrides.items() if not self._has_expired(entry.get("expiresAt"))},
+        )
 
-    def _entries_for(self, record: ObjectRecord, *, delete: bool = False) -> list[Object]:
-        """Return the permits and the override that are in effect for this object."""
-        entries = _unrevoked_permits(self.cached_revision.status or {})
-        if not delete:  # a DELETE has no clock
-            entries = [permit for permit in entries if not self._has_expired(permit.get("expiresAt"))]
-        override = self._active_overrides(delete=delete).get(f"{record.kind}/{record.name}")
-        if override is not None:
-            # An override without a UID applies to whichever object has the name.
-            entries.append({"uid": record.uid} | override)
+    def _grants_for_delete(self) -> Grants:
+        """Return all permits, even expired ones, and the overrides that never expire.
 
-        return [entry for entry in entries if entry["uid"] == record.uid]
+        The real policy reads the time from the written object. A DELETE writes none, so no expiry can be checked.
+        """
+        status = self.cached_revision.status or {}
+        overrides = status.get("overrides") or {}
+        if self.is_expiry_enforced:
+            overrides = {key: entry for key, entry in overrides.items() if "expiresAt" not in entry}
+        return Grants(unrevoked_permits(status), overrides)
 
-    def _is_ungated(self, owner: ObjectRecord | None, *, delete: bool = False) -> bool:
+    def _is_ungated(self, owner: ObjectRecord | None, grants: Grants) -> bool:
         """Return whether this owner, or one above it, is exempt or has an override."""
-        overrides = self._active_overrides(delete=delete)
         while owner is not None:
             is_exempt = isinstance(owner, PoolRecord) and owner.name in self.exempt_pool_names
-            if is_exempt or f"{owner.kind}/{owner.name}" in overrides:
+            if is_exempt or f"{owner.kind}/{owner.name}" in grants.overrides:
                 return True
             owner = owner.owner
         return False
@@ -226,7 +205,7 @@ class Admission:
         prefix = "ValidatingAdmissionPolicy denied request:"
         if self.cached_revision.status is None:
             raise Invalid(f"{prefix} no params found for policy binding with `Deny` parameterNotFoundAction")
-        if "probe" in status:
+        if "probe" in status:  # a run tests the gate with this write, which is always denied
             raise Invalid(f"{prefix} {self._answer_to_probe(status)}")
         if self._renews_expired_permit(status, old):
             raise Invalid(f"{prefix} an expired permit cannot be renewed")
@@ -236,7 +215,7 @@ class Admission:
         old_expiries = {}
         for permit in old.get("permits") or []:
             old_expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
-        for permit in _unrevoked_permits(status):
+        for permit in unrevoked_permits(status):
             old_expiry = old_expiries.get((permit["uid"], permit.get("grantedAt")))
             if self._has_expired(old_expiry) and permit.get("expiresAt") != old_expiry:
                 return True
@@ -253,29 +232,6 @@ class Admission:
         return answer
 
 
-def _covers_scale_down(entry: Object, machine_set: MachineSetRecord, replicas: int, ready: int) -> bool:
-    # An entry is void if the MachineSet's spec or its Ready count has changed since the grant.
-    if entry.get("generation") != machine_set.generation:
-        return False
-    if "ready" in entry and entry["ready"] != ready:
-        return False
-    lowest_permitted: int = entry["floor"]
-    return replicas >= lowest_permitted
-
-
-def _is_unspent(entry: Object, machine: MachineRecord) -> bool:
-    updating = machine.conditions.get("Updating")
-    granted_at = entry.get("grantedAt") or entry.get("at")  # of a permit, or of an override
-    if not granted_at or not updating:
-        return True
-    # If an in-place update has begun or ended since the grant, that update has used the permit.
-    return updating.last_transition_at < datetime.fromisoformat(granted_at)
-
-
 def _is_remediated(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
     return machine.has_condition("HealthCheckSucceeded", "False") and machine.has_condition("OwnerRemediated", "False")
-
-
-def _unrevoked_permits(status: Object) -> list[Object]:
-    return [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]

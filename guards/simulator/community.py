@@ -4,46 +4,27 @@ Each reconcile first handles the pre-terminate hook: it removes a deleting Machi
 It then creates or deletes at most one Machine, once its preflight checks pass. Like the siderolabs provider, it never
 waits for a Machine to be Ready.
 
-Source: sidero-community/cluster-api-control-plane-provider-talos, controllers/{scale,preterminate,inplace}.go.
-
-A removal spans several reconciles. `_scale` deletes the Machine, whose deletion stops at the hook (an annotation). A
-later reconcile calls `_remove_member`. If etcd cannot be asked or refuses, the provider retries until
-`ETCD_CLEANUP_TIMEOUT`, and then lets the Machine go anyway. If the removal would cost the quorum, it waits without
-limit.
-
-`world` is the simulated cluster: `touch` records a write to an object, and `requeue` schedules another reconcile. A
-machine's `node_seen` is the name in its `status.nodeRef`, which is empty until Cluster API has seen the Node.
+Source: sidero-community/cluster-api-control-plane-provider-talos, controllers/{scale,inplace}.go.
 """
 
-from datetime import datetime, timedelta
-
 from guards.shared.naming import UPDATE_IN_PROGRESS
-from guards.simulator import stored
-from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING_ANNOTATION
+from guards.simulator.admission import ETCD_HOOK
+from guards.simulator.community_hook import handle_pre_terminate_hook
 from guards.simulator.control_plane import (
     PROVIDER_RETRY_SECONDS,
     add_pre_terminate_hooks,
     find_outdated,
-    find_waiting_for_hook,
     is_etcd_healthy,
     max_surge_of,
     select_for_deletion,
-    write_status,
 )
+from guards.simulator.control_plane_status import write_status
 from guards.simulator.deletion import delete_machine
-from guards.simulator.etcd import quorum_size
-from guards.simulator.lifecycle import create_machine, provision
+from guards.simulator.lifecycle import provision
+from guards.simulator.machine_creation import create_machine
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 from guards.simulator.updates import start_update
-from guards.simulator.wire import format_timestamp
-
-CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)
-"""The time after which the provider gives up removing an etcd member: the default of --etcd-cleanup-timeout."""
-HOOK_RETRY_SECONDS = 15.0
-EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
-"""The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
 
 
 def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
@@ -56,8 +37,8 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
 
     machines = world.machines(pool)
     add_pre_terminate_hooks(world, machines, ETCD_HOOK)
-    _handle_pre_terminate_hook(world, machines)
-    if all(machine.node_seen for machine in machines):
+    handle_pre_terminate_hook(world, machines)
+    if all(machine.has_node_ref for machine in machines):
         world.etcd.remove_unknown_members({machine.hostname for machine in machines})
 
     scaling_message = _scale(world, pool, machines)
@@ -75,31 +56,42 @@ def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord])
 
     surge = max_surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
-        failure = _preflight_failure(world, machines)
-        if not failure:
-            created = create_machine(world, pool, pool.template, owner=pool)
-            add_pre_terminate_hooks(world, [created], ETCD_HOOK)
-            provision(world, created)
-        return _format_scaling("up", pool, machines, failure)
+        return _scale_up(world, pool, machines)
+    if outdated or len(machines) > pool.replicas:
+        return _scale_down(world, pool, machines, outdated)
+    return ""
 
-    if not outdated and len(machines) <= pool.replicas:
-        return ""
+
+def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> str:
+    """Create a Machine if the preflight checks pass. Return the message of the Resized condition."""
+    message = f"Scaling up control plane to {pool.replicas} replicas (actual {len(machines)})"
+    if failure := _preflight_failure(world, machines):
+        return f"{message}: {failure}"
+
+    created = create_machine(world, pool, pool.template, owner=pool)
+    add_pre_terminate_hooks(world, [created], ETCD_HOOK)
+    provision(world, created)
+    return message
+
+
+def _scale_down(
+    world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], outdated: list[MachineRecord]
+) -> str:
+    """Delete a Machine if the preflight checks and the gate allow it. Return the message of the Resized condition."""
     if len(machines) == 1:
         return "Cannot scale down control plane nodes to 0"
 
     leaving = select_for_deletion(machines, outdated)
-    failure = _preflight_failure(world, machines, leaving)
-    if not failure and all(machine.has_finished_boot for machine in machines):
+    message = f"Scaling down control plane to {pool.replicas} replicas (actual {len(machines)})"
+    if failure := _preflight_failure(world, machines, leaving):
+        return f"{message}: {failure}"
+
+    if all(machine.has_finished_boot for machine in machines):
         if world.admission.admits_delete(leaving):
             delete_machine(world, leaving)
         else:
             world.requeue(pool, PROVIDER_RETRY_SECONDS)
-    return _format_scaling("down", pool, machines, failure)
-
-
-def _format_scaling(direction: str, pool: PoolRecord, machines: list[MachineRecord], failure: str) -> str:
-    message = f"Scaling {direction} control plane to {pool.replicas} replicas (actual {len(machines)})"
-    return f"{message}: {failure}" if failure else message
+    return message
 
 
 def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
@@ -114,7 +106,7 @@ def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], out
     eligible = []
     for machine in outdated:
         keeps_infrastructure = machine.template.infrastructure == machine.pool.template.infrastructure
-        if machine.node_seen and keeps_infrastructure:
+        if machine.has_node_ref and keeps_infrastructure:
             eligible.append(machine)
     if not eligible:
         return False
@@ -135,106 +127,9 @@ def _preflight_failure(world: ClusterState, machines: list[MachineRecord], leavi
 
     failures = []
     for machine in machines:
-        if machine is not leaving and not machine.node_seen:
+        if machine is not leaving and not machine.has_node_ref:
             failures.append(f'machine "{machine.name}" does not have a corresponding Node yet')
     if not is_etcd_healthy(world, machines):
         running = sum(member.is_up for member in world.etcd.voters)
         failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running}")
     return "; ".join(failures)
-
-
-def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord]) -> None:
-    """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook."""
-    leaving = find_waiting_for_hook(machines, ETCD_HOOK)
-    if leaving is None:
-        return
-    if CLEANUP_STARTED_ANNOTATION not in leaving.annotations:
-        leaving.annotations[CLEANUP_STARTED_ANNOTATION] = format_timestamp(world.wall_clock())
-        world.touch(leaving)
-
-    other_machines = [machine for machine in machines if machine is not leaving]
-    if _remove_member(world, leaving, other_machines):
-        del leaving.annotations[ETCD_HOOK]
-        del leaving.annotations[CLEANUP_STARTED_ANNOTATION]
-        world.touch(leaving)
-    else:
-        world.requeue(leaving.pool, HOOK_RETRY_SECONDS)
-
-
-def _remove_member(world: ClusterState, leaving: MachineRecord, other_machines: list[MachineRecord]) -> bool:
-    """Try to remove the etcd member of a deleting Machine.
-
-    Return whether its pre-terminate hook can be released.
-    """
-    if not other_machines:
-        return True
-
-    staying = [machine for machine in other_machines if ETCD_LEAVING_ANNOTATION not in machine.annotations]
-    peers = [machine for machine in staying if machine.deleted is None]
-    peer = min(peers, key=lambda machine: machine.name, default=None)  # the provider asks only this one
-    if peer is None or not _runs_etcd(world, peer):
-        return _give_up_if_overdue(world, leaving)
-    if world.etcd.member_of(leaving) is None:
-        return True
-
-    healthy = sum(_runs_etcd(world, machine) for machine in staying)
-    remaining = len(world.etcd.members) - 1
-    if healthy < quorum_size(remaining):
-        del leaving.annotations[CLEANUP_STARTED_ANNOTATION]  # restarts the timeout, so that this hold never expires
-        world.touch(leaving)
-        note = (
-            f'removing etcd member "{leaving.hostname}" would leave {healthy} healthy members of {remaining}, '
-            f"below the quorum of {quorum_size(remaining)}; holding the deletion"
-        )
-        _emit_warning(world, leaving, "EtcdQuorumAtRisk", note)
-        return False
-
-    leaving.annotations[ETCD_LEAVING_ANNOTATION] = "true"
-    if world.etcd.remove(leaving):
-        return True
-    return _give_up_if_overdue(world, leaving)
-
-
-def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
-    member = world.etcd.member_of(machine)
-    talos_api_answers = machine.talos_api_faults.no_answer_reason is None
-    return member is not None and member.is_up and talos_api_answers
-
-
-def _give_up_if_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
-    """Return whether the provider gives up, and lets the Machine go although its etcd member remains."""
-    started_at = datetime.fromisoformat(leaving.annotations[CLEANUP_STARTED_ANNOTATION])
-    expired = world.wall_clock() - started_at > ETCD_CLEANUP_TIMEOUT
-    if expired:
-        _emit_warning(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
-    return expired
-
-
-def _emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note: str) -> None:
-    """Create a warning Event about the Machine, or count a repetition of it."""
-    name = f"{machine.name}.{reason.lower()}"
-    now = f"{world.wall_clock():%Y-%m-%dT%H:%M:%S.%fZ}"
-    event = world.find("Event", name)
-    if not isinstance(event, stored.StoredObject):
-        event = stored.StoredObject(
-            kind="Event",
-            name=name,
-            uid=world.make_uid("Event", name),
-            created_at=world.wall_clock(),
-            namespace=world.namespace,
-            body={},
-        )
-        regarding = {"kind": "Machine", "namespace": world.namespace, "name": machine.name, "uid": machine.uid}
-        body = {"type": "Warning", "reason": reason, "note": note, "eventTime": now, "regarding": regarding}
-        stored.store(world, event, {"metadata": {}, **body})
-        return
-
-    series = event.body.get("series")
-    count = 1  # an Event has no series until it recurs
-    if series:
-        written_at = datetime.fromisoformat(series["lastObservedTime"])
-        if world.wall_clock() - written_at < EVENT_REFRESH_INTERVAL:
-            return
-        count = series["count"]
-    event.body["series"] = {"count": count + 1, "lastObservedTime": now}
-    world.touch(event)

@@ -1,17 +1,8 @@
-"""A simulation of the Talos control-plane provider of siderolabs (v0.5.13) in a rollout, normally with maxSurge 0.
-
-It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
-Node, etcd and the end of the boot sequence, but not for Ready. Like the real provider, it may therefore delete the next
-machine while the new one is still starting. A run tolerates that overlap for `handoverGrace`.
-
-Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
-"""
+"""What the simulated control-plane providers share: choosing the next Machine to delete, and preparing its removal."""
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
 from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, WAITING_FOR_HOOK
-from guards.simulator.deletion import delete_machine, remove_node
-from guards.simulator.lifecycle import create_machine, provision
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
@@ -20,25 +11,6 @@ PROVIDER_RETRY_SECONDS = 5.0
 
 The real provider was measured at 1 to 6 seconds, no matter how long its writes had been rejected.
 """
-
-
-def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
-    """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
-    if world.is_paused(pool):
-        return
-
-    machines = world.machines(pool)
-    if all(machine.node_seen for machine in machines):
-        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
-    write_status(world, pool, machines)
-
-    outdated = find_outdated(pool, machines)
-    surge = max_surge_of(pool) if outdated else 0
-    if len(machines) < pool.replicas + surge:
-        machine = create_machine(world, pool, pool.template, owner=pool)
-        provision(world, machine)
-    elif outdated or len(machines) > pool.replicas:
-        _scale_down(world, machines, outdated)
 
 
 def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:
@@ -95,32 +67,6 @@ def max_surge_of(pool: PoolRecord) -> int:
     return int(max_surge) if max_surge.isdecimal() else 0
 
 
-def _scale_down(world: ClusterState, machines: list[MachineRecord], outdated: list[MachineRecord]) -> None:
-    """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
-    if len(machines) == 1 or not world.workload_reachable:
-        return
-    all_started = all(machine.has_finished_boot and machine.node_seen for machine in machines)
-    if not all_started or not is_etcd_healthy(world, machines):
-        return
-    if any(machine.deleted for machine in machines):
-        return
-
-    leaving = select_for_deletion(machines, outdated)
-    if ETCD_LEAVING_ANNOTATION not in leaving.annotations:
-        if not world.admission.admits_leaving(leaving):
-            world.requeue(leaving.pool, PROVIDER_RETRY_SECONDS)
-            return
-        leaving.annotations[ETCD_LEAVING_ANNOTATION] = "true"
-        world.touch(leaving)
-
-    world.etcd.leave(leaving)  # the provider ignores the result
-    if leaving.delete_fails:
-        world.requeue(leaving.pool, PROVIDER_RETRY_SECONDS)
-        return
-    delete_machine(world, leaving)
-    remove_node(world, leaving)
-
-
 def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
     return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
 
@@ -147,45 +93,3 @@ def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:
             staying.add(machine.hostname)
     running = {member.name for member in world.etcd.voters if member.is_up}
     return running == staying and len(world.etcd.members) == len(staying)
-
-
-def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], **extra_fields: object) -> None:
-    """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
-    ready_nodes = sum(machine.node is not None and machine.node.is_serving for machine in machines)
-    ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
-    has_outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
-    status: dict[str, object] = {
-        "replicas": len(machines),
-        "ready": ready,
-        "unavailable": max(pool.replicas - ready, 0),
-        "version": lowest_version(pool, machines),
-        "etcd": is_etcd_healthy(world, machines) and world.workload_reachable,
-        **extra_fields,
-    }
-    if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
-        status["rolling"] = has_outdated
-
-    if status != pool.status or pool.observed_generation != pool.generation:
-        pool.status = status
-        pool.observed_generation = pool.generation
-        world.touch(pool)
-    copy_counters_to_cluster(world, pool, machines)
-
-
-def lowest_version(pool: PoolRecord, machines: list[MachineRecord]) -> str:
-    """Return a control plane's `status.version`."""
-    versions = [machine.template.version for machine in machines]
-    return min(versions, default=pool.template.version, key=_version_numbers)
-
-
-def copy_counters_to_cluster(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
-    """Update the counters that the Cluster copies from its control plane."""
-    up_to_date = sum(machine.up_to_date for machine in machines)
-    counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": up_to_date}
-    if counters != world.cluster.control_plane_status:
-        world.cluster.control_plane_status = counters
-        world.touch(world.cluster)
-
-
-def _version_numbers(version: str) -> list[int]:
-    return [int(part) for part in version.removeprefix("v").split(".")]

@@ -1,11 +1,13 @@
 """Simulated Machine deletion: deleted, drained, wiped, removed. Each stage schedules the next.
 
 `machine.plan` holds the seconds that each stage takes. `machine.deleted` is the deletionTimestamp, and
-`machine.deleting` is the current stage, as the reason of the Deleting condition.
+`machine.deleting_reason` is the current stage.
 """
 
-from guards.simulator.conditions import DELETION_OVERDUE, WAITING_FOR_HOOK, WAITING_FOR_WIPE, pre_terminate_hooks
-from guards.simulator.lifecycle import RETRY_SECONDS, update_machine_status
+from guards.simulator.conditions import WAITING_FOR_HOOK, WAITING_FOR_WIPE, pre_terminate_hooks
+from guards.simulator.lifecycle import RETRY_SECONDS
+from guards.simulator.machine_status import update_machine_status
+from guards.simulator.ready_condition import DELETION_OVERDUE
 from guards.simulator.records import MachineRecord
 from guards.simulator.state import ClusterState
 from guards.simulator.timing import NEVER

@@ -7,9 +7,8 @@ A new control-plane machine first joins as a *learner*, which has no vote (`join
 (`promote`). Its member ends in one of three ways: it leaves by itself (`leave`), a peer removes it (`remove`), or the
 provider finds it left over (`remove_unknown_members`).
 
-The simulation calls `poll` as it advances, which notes the first loss of quorum. `was_quorum_lost_by` then tells who is
-to blame. If one of three voters has crashed and a run reboots a second, that reboot (a *takedown*) has cost the quorum.
-If both have crashed, no client is at fault.
+The first loss of quorum is recorded, so that `was_quorum_lost_by` can tell whether a client caused it, for example by
+rebooting one of three voters after another had crashed.
 """
 
 from collections.abc import Callable, Collection
@@ -169,10 +168,12 @@ class Etcd:
         if not self.has_quorum:
             self.leader_id = _NO_LEADER
             if self.first_quorum_loss is None and voters:
-                up = _uids([member for member in voters if member.is_up])
-                taken_down = frozenset(self._taken_down)
+                running = [member for member in voters if member.is_up]
                 self.first_quorum_loss = QuorumLoss(
-                    at=self._now(), voter_uids=_uids(voters), running_uids=up, taken_down_uids=taken_down
+                    at=self._now(),
+                    voter_uids=_uids(voters),
+                    running_uids=_uids(running),
+                    taken_down_uids=frozenset(self._taken_down),
                 )
         elif not any(member.is_up and member.id == self.leader_id for member in voters):
             self.leader_id = next(member.id for member in voters if member.is_up)

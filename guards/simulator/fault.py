@@ -3,9 +3,9 @@
 `rehearse` starts a simulated rollout, and calls the fault's `inject` with a `FaultContext`. That object names
 the machines that a fault can affect, so that the fault works for any pool. In a pool `w` of three machines:
 
-    leaving      w-1, the first to be replaced
-    newcomer     w-4, its successor
-    neighbour    w-3, which is still in service meanwhile
+    first_replaced_name   w-1
+    new_machine_name      w-4, its successor
+    peer_name             w-3, which is still in service meanwhile
 """
 
 from collections.abc import Callable, Mapping

@@ -6,7 +6,7 @@ Each function changes the simulated cluster at once. Unless stated otherwise, `n
 from typing import TYPE_CHECKING
 
 from guards.core.evidence import NoAnswerReason
-from guards.simulator import deletion, lifecycle
+from guards.simulator import deletion, lifecycle, machine_creation, machine_status
 from guards.simulator.conditions import PRE_TERMINATE_HOOK
 from guards.simulator.records import Condition, MachineRecord, Node, RebootFault
 from guards.simulator.state import PAUSED_ANNOTATION
@@ -33,7 +33,7 @@ def not_ready(world: World, name: str, message: str = "container runtime is down
     machine, node = get_machine_and_node(world, name)
     node.status = "False"
     node.message = message
-    lifecycle.update_machine_status(world, machine)
+    machine_status.update_machine_status(world, machine)
 
 
 def get_machine_and_node(world: World, name: str) -> tuple[MachineRecord, Node]:
@@ -87,7 +87,7 @@ def cut_workload_api(world: World) -> None:
             world.touch(cluster)
 
     world.engine.after(PROBE_GRACE_SECONDS, fail_probe)
-    seconds_until_stale = lifecycle.CONDITIONS_GRACE.total_seconds() + 1  # just past the grace period
+    seconds_until_stale = machine_status.CONDITIONS_GRACE.total_seconds() + 1  # just past the grace period
     world.engine.after(seconds_until_stale, world.refresh_all)
 
 
@@ -141,13 +141,13 @@ def break_infrastructure(world: World, name: str) -> None:
     """Make the provider report the machine's infrastructure as no longer ready."""
     machine = get_machine(world, name)
     machine.infrastructure_error = "the server is not in the inventory"
-    lifecycle.update_machine_status(world, machine)
+    machine_status.update_machine_status(world, machine)
 
 
 def add_orphan_machine(world: World) -> None:
     """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
-    orphan = lifecycle.create_machine(world, pool, pool.template, owner=pool)
+    orphan = machine_creation.create_machine(world, pool, pool.template, owner=pool)
     orphan.owner = None
     lifecycle.put_into_service(world, orphan)
     world.etcd.leave(orphan)
@@ -165,7 +165,7 @@ def pause(world: World, kind: str, name: str) -> None:
         record.annotations[PAUSED_ANNOTATION] = "true"
     world.touch(record)
     for machine in filter(world.is_paused, world.machines()):
-        lifecycle.update_machine_status(world, machine)
+        machine_status.update_machine_status(world, machine)
 
 
 def resume(world: World, kind: str, name: str) -> None:

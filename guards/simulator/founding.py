@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from guards.simulator import lifecycle
+from guards.simulator import lifecycle, machine_creation
 from guards.simulator.deployments import create_machine_set
 from guards.simulator.records import ClusterRecord, Condition, ObjectRecord, PoolRecord, Template
 from guards.simulator.state import KUBEADM, ClusterState
@@ -76,5 +76,5 @@ def _create_machines(world: ClusterState, pool: PoolRecord, owner: ObjectRecord)
     """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
     for _ in range(pool.replicas):
         world.engine.elapsed_seconds += CREATION_INTERVAL_SECONDS
-        machine = lifecycle.create_machine(world, pool, pool.template, owner)
+        machine = machine_creation.create_machine(world, pool, pool.template, owner)
         lifecycle.put_into_service(world, machine)

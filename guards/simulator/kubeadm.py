@@ -24,7 +24,9 @@ from guards.simulator.deletion import delete_machine
 from guards.simulator.etcd import quorum_size
 from guards.simulator.kubeadm_conditions import COMPONENTS_HEALTHY, inspect_machines
 from guards.simulator.kubeadm_status import write_status
-from guards.simulator.lifecycle import create_machine, has_lost_contact, provision
+from guards.simulator.lifecycle import provision
+from guards.simulator.machine_creation import create_machine
+from guards.simulator.machine_status import has_lost_contact
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
@@ -53,17 +55,26 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
     if world.is_paused(pool):
         pool.watched_state = None  # so that resuming the pool ends its back-off
         return
-    if not _begin_reconcile(world, pool):
+    now = world.engine.elapsed_seconds
+    watched = _watched_state(world, pool)
+    if watched == pool.watched_state and now < pool.retry_at_second:
         return
+    if now < pool.rate_limited_until_second:
+        world.requeue(pool, pool.rate_limited_until_second - now)
+        return
+    pool.watched_state = watched
 
     machines = world.machines(pool)
     result = _reconcile(world, pool, machines)
     write_status(world, pool, machines, result.preflight_messages, failed=result.failed)
+    _schedule_next_reconcile(world, pool, result)
 
+
+def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: ReconcileResult) -> None:
+    """Apply the rate limit, and back off or requeue as the result requires (reconcilerWrapper.Reconcile)."""
     rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.preflight_messages else RATE_LIMIT_SECONDS
-    pool.rate_limited_until_second = round(
-        world.engine.elapsed_seconds + rate_limit, 3
-    )  # the engine counts in milliseconds
+    # The engine counts in milliseconds.
+    pool.rate_limited_until_second = round(world.engine.elapsed_seconds + rate_limit, 3)
     if result.failed:
         back_off(world, pool)
         return
@@ -75,28 +86,15 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
         world.requeue(pool, UNHEALTHY_RETRY_SECONDS)
 
 
-def _begin_reconcile(world: ClusterState, pool: PoolRecord) -> bool:
-    """Return whether the controller reconciles now. It watches its Machines, but neither pods nor the RolloutPermit.
-
-    If it does, record the watched state. If only the rate limit prevents it, schedule a retry.
-    See SetupWithManager, and reconcilerWrapper.Reconcile in util/controller for the rate limit.
-    """
-    now = world.engine.elapsed_seconds
-    resource_versions = [machine.resource_version for machine in world.machines(pool)]
-    watched = (
-        pool.generation,
-        dict(pool.annotations),
-        resource_versions,
-        world.workload_reachable,
-        has_lost_contact(world),
-    )
-    if watched == pool.watched_state and now < pool.retry_at_second:
-        return False
-    if now < pool.rate_limited_until_second:
-        world.requeue(pool, pool.rate_limited_until_second - now)
-        return False
-    pool.watched_state = watched
-    return True
+def _watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
+    """Return what triggers a reconcile when it changes. Pods and the RolloutPermit do not (SetupWithManager)."""
+    return {
+        "generation": pool.generation,
+        "annotations": dict(pool.annotations),
+        "machine_versions": [machine.resource_version for machine in world.machines(pool)],
+        "workload_reachable": world.workload_reachable,
+        "has_lost_contact": has_lost_contact(world),
+    }
 
 
 def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
@@ -107,7 +105,7 @@ def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineReco
         return ReconcileResult(failed=True)
 
     # Unknown members are removed only once every Machine has a Node to match them by (reconcileEtcdMembers).
-    if all(machine.node_seen for machine in machines):
+    if all(machine.has_node_ref for machine in machines):
         world.etcd.remove_unknown_members({machine.hostname for machine in machines})
     if any(machine.deleted for machine in machines):
         return _handle_pre_terminate_hook(world, machines)
@@ -169,7 +167,7 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
 
     # No member is removed for the last machine of the cluster, or for a machine without a Node, because members are
     # identified by their Node's name.
-    if other_machines and victim.node_seen:
+    if other_machines and victim.has_node_ref:
         if not world.etcd.has_quorum:
             return ReconcileResult(failed=True)
         if not _keeps_quorum(world, victim):

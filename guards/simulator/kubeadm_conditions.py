@@ -6,24 +6,21 @@ of a docstring is the Go function that is simulated.
 
 from guards.simulator.conditions import (
     ETCD_MEMBER_HEALTHY,
-    ETCD_POD_HEALTHY,
     KUBEADM_GATES,
-    NODE_LABELS_SET,
     STATIC_POD_CONDITIONS,
     ConditionValue,
     apply_transitions,
-    component_lines,
-    connection_down_conditions,
-    describe_awaited_node,
-    up_to_date_condition,
 )
-from guards.simulator.lifecycle import has_lost_contact, update_machine_status
+from guards.simulator.kubeadm_health import etcd_member_condition, static_pod_conditions
+from guards.simulator.machine_conditions import up_to_date_condition
+from guards.simulator.machine_status import has_lost_contact, update_machine_status
+from guards.simulator.node_conditions import connection_down_conditions
+from guards.simulator.ready_condition import component_lines
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 ETCD_HEALTHY = "EtcdClusterHealthy"
 COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
-DELETING = ConditionValue("False", "Deleting", "Machine is deleting")
 
 
 def inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
@@ -79,71 +76,9 @@ def _conditions_while_unreachable(world: ClusterState, types: tuple[str, ...]) -
 def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str, ConditionValue]:
     if not world.workload_reachable:
         return _conditions_while_unreachable(world, KUBEADM_GATES)
-    conditions = _static_pod_conditions(machine)
-    conditions[ETCD_MEMBER_HEALTHY] = _etcd_member_condition(world, machine)
+    conditions = static_pod_conditions(machine)
+    conditions[ETCD_MEMBER_HEALTHY] = etcd_member_condition(world, machine)
     return conditions
-
-
-def _static_pod_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
-    """Return the conditions of the static pods and of the Node's labels (UpdateStaticPodConditions).
-
-    A Node that is NotReady does not affect them. They are Unknown only if the kubelet is silent.
-    """
-    node = machine.node
-    all_types = (NODE_LABELS_SET, *STATIC_POD_CONDITIONS)
-    labels_set = {NODE_LABELS_SET: ConditionValue("True", "Set")}
-    if machine.deleted:
-        conditions = dict.fromkeys(all_types, DELETING)
-        if node is not None and machine.node_seen and not node.removed:
-            conditions.update(labels_set)
-        return conditions
-
-    if node is None or not machine.node_seen:
-        return dict.fromkeys(all_types, _inspection_failed(describe_awaited_node(machine)))
-    if node.removed:
-        return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} does not exist"))
-    if node.status == "Unknown":
-        return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} is unreachable"))
-    if node.is_offline:
-        return {}  # nothing updates the status of the pods until Kubernetes notices the silence
-
-    if not machine.has_finished_boot:
-        starting = ConditionValue("False", "Provisioning", "Waiting for startup or readiness probes")
-        return labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, starting)
-
-    running = ConditionValue("True", "Running")
-    conditions = labels_set | dict.fromkeys(STATIC_POD_CONDITIONS, running)
-    if machine.etcd_stopped:
-        conditions[ETCD_POD_HEALTHY] = ConditionValue("False", "Failed", "CrashLoopBackOff")
-    return conditions
-
-
-def _etcd_member_condition(world: ClusterState, machine: MachineRecord) -> ConditionValue:
-    """Return EtcdMemberHealthy (updateManagedEtcdConditions, compareMachinesAndMembers).
-
-    The controller asks one member for the list of all. So a voter counts as healthy even if it is down.
-    """
-    member = world.etcd.member_of(machine)
-    if machine.node_seen and member is None and world.etcd.has_quorum:
-        return ConditionValue("False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}")
-    if machine.deleted:
-        return DELETING
-    if not machine.node_seen:
-        return _inspection_failed(describe_awaited_node(machine))
-    if member is None or not world.etcd.has_quorum:
-        return _inspection_failed("Failed to get etcd members: context deadline exceeded")
-    if member.is_learner:
-        return ConditionValue("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
-
-    # An alarm reads like `NOSPACE of member 1a2b`.
-    alarms = [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]
-    if alarms:
-        return ConditionValue("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
-    return ConditionValue("True", "Healthy")
-
-
-def _inspection_failed(message: str) -> ConditionValue:
-    return ConditionValue("Unknown", "InspectionFailed", message)
 
 
 def _members_without_machine(world: ClusterState, machines: list[MachineRecord]) -> list[str]:

@@ -4,9 +4,9 @@ Source: cluster-api v1.14.2, controlplane/kubeadm/reconcilers/kubeadmcontrolplan
 """
 
 from guards.simulator.conditions import ConditionValue
-from guards.simulator.control_plane import copy_counters_to_cluster, lowest_version
-from guards.simulator.deployments import replica_counters
+from guards.simulator.control_plane_status import copy_counters_to_cluster, lowest_version
 from guards.simulator.kubeadm_conditions import set_conditions
+from guards.simulator.machine_sets import replica_counters
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 

@@ -253,6 +253,11 @@ class MachineRecord(ObjectRecord):
     conditions: dict[str, Condition] = field(default_factory=dict)
 
     @property
+    def has_node_ref(self) -> bool:
+        """Whether Cluster API has seen the Node, and has set status.nodeRef."""
+        return bool(self.node_seen)
+
+    @property
     def is_serving(self) -> bool:
         """True if the machine's Node is actually Ready and the Machine is not being deleted."""
         return self.deleted is None and self.node is not None and self.node.is_serving

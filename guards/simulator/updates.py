@@ -4,7 +4,8 @@ The extension reports success as soon as Talos has accepted the configuration, b
 """
 
 from guards.shared.naming import PENDING_HOOKS, UPDATE_IN_PROGRESS, UPDATE_MACHINE
-from guards.simulator.lifecycle import RETRY_SECONDS, reboot, update_machine_status
+from guards.simulator.lifecycle import RETRY_SECONDS, reboot
+from guards.simulator.machine_status import update_machine_status
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.state import ClusterState
 

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 from typing import Any
 
 from guards.shared.naming import NUDGE_ANNOTATION
-from guards.simulator import lifecycle, permits
+from guards.simulator import lifecycle, machine_status, permits
 from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
 from guards.simulator.community import reconcile_community
-from guards.simulator.control_plane import add_pre_terminate_hooks, reconcile_control_plane
+from guards.simulator.control_plane import add_pre_terminate_hooks
 from guards.simulator.deployments import machine_sets_of, reconcile_deployment
 from guards.simulator.engine import Action
 from guards.simulator.founding import (
@@ -21,6 +21,7 @@ from guards.simulator.founding import (
 )
 from guards.simulator.kubeadm import reconcile_kubeadm
 from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.siderolabs import reconcile_control_plane
 from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, ClusterState
 from guards.simulator.timing import METAL, Timings
 
@@ -139,7 +140,7 @@ class World(ClusterState):
     def refresh_all(self) -> None:
         """Recompute the status of every simulated Machine, and schedule a reconcile of every pool."""
         for machine in self.machines():
-            lifecycle.update_machine_status(self, machine)
+            machine_status.update_machine_status(self, machine)
         for pool in self.pools():
             self.schedule_reconcile(pool)
 

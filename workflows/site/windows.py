@@ -6,7 +6,8 @@ from zoneinfo import ZoneInfoNotFoundError, available_timezones
 
 from pydantic import AfterValidator
 
-from guards.shared.windows import parse_window, time_zone
+from guards.shared.window_parsing import parse_window
+from guards.shared.windows import time_zone
 
 
 def _normalize_window(text: str) -> str:

@@ -12,7 +12,7 @@ from guards.shared.hooks import Phase
 from guards.shared.refusal import Refusal, encode_refusal
 from guards.shared.remedies import safe_remedy
 from guards.shared.stages import Stage
-from guards.simulator import lifecycle
+from guards.simulator import machine_status
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
 from tests.support.rollouts.lab import HOUR
 from tests.support.rollouts.watched import inputs
@@ -34,14 +34,14 @@ def stores(monkeypatch, *hooks):
 
 
 def gate_waits_for_hook(lab, name, monkeypatch):
-    usual = lifecycle.machine_conditions
+    usual = machine_status.machine_conditions
 
     def conditions(machine, *a):
         closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
         done = any(c.ok and c.values["successor"] == name for c in lab.called(AFTER))
         return usual(machine, *a) | (closed if machine.name == name and not done else {})
 
-    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+    monkeypatch.setattr(machine_status, "machine_conditions", conditions)
 
 
 @pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])

@@ -9,7 +9,7 @@ import pytest
 
 from guards.shared.hooks import HOOK_INPUTS
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, lifecycle
+from guards.simulator import faults, machine_status
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.support.rollouts.harness import CP, NEW, W
 from tests.support.rollouts.lab import SOAK, SOAKING, STABLE
@@ -122,14 +122,14 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
 
 @both_pools
 def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_the_hook(pool, monkeypatch):
-    lab, usual = Hooked(pool), lifecycle.machine_conditions
+    lab, usual = Hooked(pool), machine_status.machine_conditions
 
     def conditions(machine, *arguments):
         closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
         waits = machine.name == f"{pool}-4" and not any(call.ok for call in lab.called(AFTER))
         return usual(machine, *arguments) | (closed if waits else {})
 
-    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+    monkeypatch.setattr(machine_status, "machine_conditions", conditions)
     lab.following(AFTER, lab.after, 60, lab.refresh_all)
     lab.run().succeeded()
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.simulator import deployments, faults
+from guards.simulator import faults, machine_sets
 from tests.rollouts.repair.outage import Outage, is_repair
 from tests.rollouts.replicated.advice import commands_in
 
@@ -82,8 +82,10 @@ def test_a_mark_that_was_left_on_a_recovered_worker_is_removed_by_the_printed_st
 def test_a_repair_run_waits_while_a_lowered_machine_set_has_not_deleted_its_machine_yet(
     world: Outage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    delete = deployments.delete_machine
-    monkeypatch.setattr(deployments, "delete_machine", lambda state, m: state.engine.after(5, lambda: delete(state, m)))
+    delete = machine_sets.delete_machine
+    monkeypatch.setattr(
+        machine_sets, "delete_machine", lambda state, m: state.engine.after(5, lambda: delete(state, m))
+    )
     world.fail("a-1", "a-2", fault=faults.cut_power)
     world.mark("a-1")
     run = world.repair("a-1")

@@ -7,7 +7,7 @@ import pytest
 from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import conditions, faults, lifecycle
+from guards.simulator import faults, machine_status
 from guards.simulator.records import Node
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair
@@ -171,7 +171,7 @@ def test_it_stays_if_it_fails_again_while_cluster_api_cannot_see_it(begin, end, 
 
 
 def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
-    status, plain = {"a-2": "False"}, conditions.machine_conditions
+    status, plain = {"a-2": "False"}, machine_status.machine_conditions
 
     def with_storage(machine, *others):
         return plain(machine, *others) | {"StorageSettled": (status.get(machine.name, "True"), "Checked", "")}
@@ -180,7 +180,7 @@ def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
         status["a-2"] = value
         world.cluster.refresh_all()
 
-    monkeypatch.setattr(lifecycle, "machine_conditions", with_storage)
+    monkeypatch.setattr(machine_status, "machine_conditions", with_storage)
     world = Outage({"a": 3})
     world.install(requiredConditions="workers:StorageSettled")
     world.git.commit("a")
@@ -302,7 +302,7 @@ def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_w
     world.repair(seconds=200)
     extra_faults.recover(cluster, "b-1")
     cluster.machine("a-3").node = Node(name="a-3", boot_id="x", status="Unknown", is_offline=True)
-    lifecycle.update_machine_status(cluster, cluster.machine("a-3"))
+    machine_status.update_machine_status(cluster, cluster.machine("a-3"))
     cluster.advance(REPAIR_AFTER + 60)
     world.repair(seconds=300).refused("repair")
     assert world.permitted == ["a-1"]

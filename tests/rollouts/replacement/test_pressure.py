@@ -6,7 +6,7 @@ Unlike a broken one, it skips no check, window or approval.
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, lifecycle
+from guards.simulator import faults, machine_status
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
 from tests.support.simulator import extra_faults, gaps
 
@@ -19,7 +19,7 @@ def degrade(request, monkeypatch):
     """Return a function that makes a machine unavailable while its Node stays Ready, and annotates it to be deleted
     next.
     """
-    gated, usual = set(), lifecycle.machine_conditions
+    gated, usual = set(), machine_status.machine_conditions
 
     def conditions(machine, *arguments):
         closed = {"Ready": ("False", "NotReady", "* StorageReady: syncing"), "Available": ("False", "NotReady", "")}
@@ -39,7 +39,7 @@ def degrade(request, monkeypatch):
         faults.annotate_machine(lab, name, DELETE_MACHINE)
         lab.advance(2 * REPAIR)
 
-    monkeypatch.setattr(lifecycle, "machine_conditions", conditions)
+    monkeypatch.setattr(machine_status, "machine_conditions", conditions)
     return apply
 
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
-from guards.simulator import faults, lifecycle, permits
+from guards.simulator import faults, machine_status, permits
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Abandoned, Run
 from tests.support.rollouts.observed import Observed
@@ -192,7 +192,7 @@ class Lab(Observed):
         """Remove the machine's Node, as when none matches its providerID. The machine keeps its host and data."""
         machine = self.machine(name)
         machine.node, machine.node_seen = None, ""
-        lifecycle.update_machine_status(self, machine)
+        machine_status.update_machine_status(self, machine)
 
     def break_node(self, name: str) -> None:
         """Make the Node NotReady, and advance time past `repairAfter` while no run is active."""

@@ -1,6 +1,6 @@
 """Faults of the simulated cluster that only tests inject, and their repairs."""
 
-from guards.simulator import lifecycle
+from guards.simulator import machine_status
 from guards.simulator.etcd_faults import member_of
 from guards.simulator.faults import get_lease, get_machine, get_machine_and_node, not_ready
 from guards.simulator.timing import NEVER
@@ -11,7 +11,7 @@ def pressure(world: World, name: str, on: bool = True) -> None:
     """Set or clear DiskPressure on the Node. It stays Ready and keeps serving."""
     machine, node = get_machine_and_node(world, name)
     node.has_disk_pressure = on
-    lifecycle.update_machine_status(world, machine)
+    machine_status.update_machine_status(world, machine)
 
 
 def hang(world: World, name: str) -> None:
@@ -34,7 +34,7 @@ def recover(world: World, name: str) -> None:
     if node.is_offline:
         machine.booted_at = world.now()
     node.is_offline, node.status, node.message = False, "True", ""
-    lifecycle.update_machine_status(world, machine)
+    machine_status.update_machine_status(world, machine)
 
 
 def virtual_address(world: World, address: str, listed_by: str, answered_by: str) -> None:

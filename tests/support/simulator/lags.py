@@ -2,7 +2,7 @@
 
 from random import Random
 
-from guards.simulator import lifecycle
+from guards.simulator import machine_status
 from guards.simulator.faults import restore_workload_api
 from guards.simulator.records import MachineRecord
 from guards.simulator.world import World
@@ -13,7 +13,7 @@ def hold_back(world: World, machine: MachineRecord, seconds: float) -> None:
     machine.status_stale_until_second = max(
         machine.status_stale_until_second, round(world.engine.elapsed_seconds + seconds, 3)
     )
-    world.engine.after(seconds, lambda: lifecycle.update_machine_status(world, machine))
+    world.engine.after(seconds, lambda: machine_status.update_machine_status(world, machine))
 
 
 def restore_one_by_one(world: World, random: Random, longest: float) -> None:

@@ -1,6 +1,7 @@
 """Predict what the simulated MachineDeployment controller does next."""
 
-from guards.simulator.deployments import machine_sets_of, replica_counts_of
+from guards.simulator.deployments import machine_sets_of
+from guards.simulator.machine_sets import replica_counts_of
 from guards.simulator.records import MachineSetRecord, PoolRecord
 from guards.simulator.rolling_update import planned_replicas
 from guards.simulator.state import ClusterState

@@ -13,7 +13,8 @@ from guards.core.gate.conditions.replacement_times import estimate_replacement_t
 from guards.core.gate.machines.accounting import WRITE_GRACE
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.shared.windows import WindowOccurrence, parse_windows, upcoming_occurrences
+from guards.shared.window_parsing import parse_windows
+from guards.shared.windows import WindowOccurrence, upcoming_occurrences
 
 RESUME_TIME = timedelta(minutes=2)
 """The time allowed for a suspended Workflow to resume and for its new pod to first evaluate the health checks."""
