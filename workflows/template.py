@@ -30,7 +30,7 @@ from guards.shared.naming import (
 from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
 from guards.shared.workflow_metadata import drill_metadata, run_metadata
-from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
+from workflows.manifests import ending, hooks, scopes, steps, talosctl, trials, ui_annotations
 from workflows.manifests.arguments import build_run_arguments
 from workflows.manifests.assembly import assemble_manifest
 from workflows.manifests.customize import apply_customize
@@ -91,7 +91,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         name=WORKFLOW_TEMPLATE,
         namespace=site.argo.namespace,
         labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
-        annotations=captions.run_annotations(site),
+        annotations=ui_annotations.run_annotations(site),
         entrypoint=ENTRYPOINT,
         # The parameters, such as clusterName and scope: guards.parameters.USER_PARAMETER_SPECS
         arguments=build_run_arguments(site),
@@ -206,7 +206,7 @@ def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest
         name=DRILL_TEMPLATE,
         namespace=site.argo.namespace,
         labels=PART_OF_LABELS | instance_labels(site.argo.instance_id),
-        annotations=captions.DRILL_ANNOTATIONS,
+        annotations=ui_annotations.DRILL_ANNOTATIONS,
         entrypoint="all",
         arguments=build_run_arguments(site),
         active_deadline_seconds=trial_seconds + DRILL_OVERHEAD_SECONDS,

@@ -76,7 +76,7 @@ def with_pinned_pools(
     pins = dict(run_state.pinned_pools)
     for pool in snapshot.pools:
         if _are_all_replicas_ready(pool, snapshot):
-            # An `idle` pool counts as having had no machine to replace so far.
+            # An idle pool counts as having had no machine to replace so far.
             pins[pool.uid] = replace(create_pinned_pool(pool), is_idle=True)
     return replace(run_state, pinned_pools=pins)
 
@@ -113,9 +113,7 @@ def with_wait_start_times(run_state: RunState, lease_state: LeaseState, run: Run
     """Return the run state with the times since which the active run has been waiting, from the Lease.
 
     `waiting_since` is the start of the current wait, and `held_since` the start of one that may need an operator.
-    `waited` is the total length of the finished waits, so it changes when a wait ends.
-
-    This also copies `damage`: the machines that have been unavailable since a repair run began.
+    This also copies `repair_target_uids`: the machines that have been unavailable since a repair run began.
     """
     stored = _stored_state_of(run, lease_state)
     if stored is None or run is None or not run.is_active:

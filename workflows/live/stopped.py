@@ -4,8 +4,8 @@
 finish only that machine with `stop --after-machine`, or continue the whole rollout with `submit`.
 
 The stopped run's Workflow may be gone, so most facts come from the Lease. `request_record` describes the latest rollout
-that was requested, and whether a person stopped it. `lease_state.outcome` is how the last run ended, and
-`lease_state.progress` is its saved run state. An "earlier release" is a version of capi-rollout whose runs write an
+that was requested, and whether a person stopped it. `lease_state.last_run` is how the last run ended, and
+`lease_state.run_state` is what it saved. An "earlier release" is a version of capi-rollout whose runs write an
 outcome but no request record, so the two can be about different runs.
 """
 
@@ -104,10 +104,10 @@ def _workflow_stopped_at(situation: Situation) -> datetime | None:
 
 def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:
     """Return whether a run has ended since the stop, and either succeeded or was from an earlier release."""
-    last_outcome = situation.lease_state.last_run
-    if last_outcome is None or last_outcome.recorded_at <= stopped_at:
+    last_run = situation.lease_state.last_run
+    if last_run is None or last_run.recorded_at <= stopped_at:
         return False
-    return last_outcome.exit == Exit.DONE or not supports_stop_after_machine(situation)
+    return last_run.exit == Exit.DONE or not supports_stop_after_machine(situation)
 
 
 def finishable_replacements(situation: Situation) -> list[Replacement]:
@@ -176,12 +176,12 @@ def supports_stop_after_machine(situation: Situation) -> bool:
     record no request in the Lease.
     """
     request = situation.request_record.request
-    last_outcome = situation.lease_state.last_run
+    last_run = situation.lease_state.last_run
     if request is None:
         return False
-    if last_outcome is None or last_outcome.run_uid == request.submission.uid:
+    if last_run is None or last_run.run_uid == request.submission.uid:
         return True  # the last run has recorded the request itself
-    if last_outcome.recorded_at <= request.started_at:
+    if last_run.recorded_at <= request.started_at:
         return True  # no run has ended since the request
     # A run that only finishes a machine records no request. Any other run without one means a downgrade.
-    return last_outcome.workflow_name.startswith(finishing_run_prefix(situation))
+    return last_run.workflow_name.startswith(finishing_run_prefix(situation))

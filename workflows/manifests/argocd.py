@@ -127,9 +127,8 @@ def sync_windows_patch(windows: Iterable[str]) -> Manifest:
 
 
 def _sync_window(window: Window) -> Manifest:
-    cron_days = [
-        str((day + 1) % len(DAYS)) for day in window.weekdays
-    ]  # day 0 is Monday in a Window, but Sunday in cron
+    # Day 0 is Monday in a Window, but Sunday in cron.
+    cron_days = [str((day + 1) % len(DAYS)) for day in window.weekdays]
     is_daily = len(set(window.weekdays)) == len(DAYS)
     days = "*" if is_daily else ",".join(cron_days)
     return {

@@ -8,7 +8,8 @@ import warnings
 from typing import cast
 
 from guards.shared.text import did_you_mean, printable, short_repr
-from workflows.manifests.customize_rules import find_differing_paths, find_unsafe_changes
+from workflows.manifests.customize_rules import find_unsafe_changes
+from workflows.manifests.differences import find_differing_paths
 from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.isolated import WorkflowTemplate
 from workflows.manifests.key_order import copy_key_order

@@ -6,25 +6,14 @@ mutex would let two runs work on one cluster. These rules catch such mistakes; t
 Each `_check_*` function compares a part of the generated WorkflowTemplate (`old`) with the same part after `customize`
 (`new`). It yields a phrase for each change that is refused, such as "changes the entrypoint".
 
-`find_unsafe_changes` checks the metadata, then the fields of the spec, and then `spec.templates`, of which there are
-three kinds:
-
-- The entrypoint lists the run's steps. The user may insert steps, but not beside a generated one or after the last.
-- Any other generated template may change how its pod is placed and equipped, but not what it runs. The phrases call
-  such a template a "step", and the WorkflowTemplate "the template".
-- An added template needs a name that is not reserved, and its own ServiceAccount if it runs a pod. It may call only
-  other added templates.
+This module covers the metadata and the fields of the spec. `customize_templates` covers `spec.templates`.
 """
 
-import re
 from collections.abc import Iterator
-from itertools import chain
-from typing import Any
 
-import yaml
-
-from workflows.manifests import captions
-from workflows.manifests.metadata import RUNNER_ACCOUNT, Manifest
+from workflows.manifests.customize_fields import check_pod_spec_patch, check_template_fields, keeps_entries
+from workflows.manifests.customize_templates import check_templates
+from workflows.manifests.metadata import Manifest
 
 _FIXED_SPEC_FIELDS = {
     "entrypoint": "the entrypoint",
@@ -40,25 +29,6 @@ _FIXED_SPEC_FIELDS = {
     "activeDeadlineSeconds": "activeDeadlineSeconds; set `argo.deadline` in the config file",
 }
 """The fields of the WorkflowTemplate's spec that must stay as they are. Each has the words for its error message."""
-_EDITABLE_POD_FIELDS = frozenset((
-    "affinity", "annotations", "archiveLocation", "hostAliases", "metadata", "metrics", "nodeSelector",
-    "priorityClassName", "schedulerName", "securityContext", "tolerations",
-))  # fmt: skip
-_EDITABLE_CONTAINER_FIELDS = frozenset(("imagePullPolicy", "resources", "securityContext"))
-_APPEND_ONLY_FIELDS = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
-"""The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
-_RESERVED_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
-"""The environment variables that would change a step's parameters, its cluster or its program."""
-_FIXED_POD_FIELDS = (
-    "serviceAccountName",
-    "serviceAccount",
-    "automountServiceAccountToken",
-    "activeDeadlineSeconds",
-    "terminationGracePeriodSeconds",
-)
-"""The fields of a pod that a `podSpecPatch` must not set."""
-_ANY_TEMPLATE_REF = "(templateRef)"
-"""Stands for any `templateRef` among the names of the called templates."""
 
 
 def find_unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history: bool) -> list[str]:
@@ -75,7 +45,7 @@ def find_unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history:
         changes.append(
             "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
         )
-    return [*changes, *_check_templates(old, new)]
+    return [*changes, *check_templates(old, new)]
 
 
 def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
@@ -88,7 +58,7 @@ def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
 
 def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     new_mutexes = new.get("synchronization", {}).get("mutexes")
-    if not _keeps_entries(old["synchronization"]["mutexes"], new_mutexes):
+    if not keeps_entries(old["synchronization"]["mutexes"], new_mutexes):
         yield "removes or changes the cluster's mutex"
 
     yield from _check_lifecycle_hooks(old, new)
@@ -97,12 +67,12 @@ def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
             yield f"changes {description}"
 
     new_parameters = new.get("arguments", {}).get("parameters")
-    if not _keeps_entries(old["arguments"]["parameters"], new_parameters):
+    if not keeps_entries(old["arguments"]["parameters"], new_parameters):
         yield "changes a run parameter; set its default under `parameters` in the config file"
 
     yield from _check_run_labels(old["workflowMetadata"], new.get("workflowMetadata", {}))
-    yield from _check_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
-    yield from _check_template_fields(
+    yield from check_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
+    yield from check_template_fields(
         old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults"
     )
 
@@ -129,168 +99,6 @@ def _check_run_labels(old: Manifest, new: Manifest) -> Iterator[str]:
             yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
 
 
-def _check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
-    generated = {template["name"]: template for template in old["templates"]}
-    names = [template.get("name", "") for template in new.get("templates", [])]
-    for name in generated:
-        if name not in names:
-            yield f"removes or renames step {name}"
-        elif names.count(name) > 1:
-            yield f"repeats step {name}"
-
-    # The lifecycle hooks, steps and templates that the user has added. Each of them can call a template.
-    additions: list[Any] = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
-    for name, template in zip(names, new.get("templates", []), strict=True):
-        if name == old["entrypoint"]:
-            old_groups = generated[name]["steps"]
-            new_groups = template.get("steps", [])
-            additions += _added_steps(old_groups, new_groups)
-            yield from _check_step_order(old_groups, new_groups)
-            # The steps have just been checked, so only the entrypoint's other fields are compared.
-            yield from _check_template_fields(generated[name], template | {"steps": old_groups}, f"step {name}")
-        elif name in generated:
-            yield from _check_template_fields(generated[name], template, f"step {name}")
-        else:
-            additions.append(template)
-            yield from _check_added_template(name, template)
-    yield from _check_calls(additions, generated, names)
-
-
-def _generated_step_names(groups: list[Any]) -> list[str]:
-    """Return the steps' names. Argo nests steps in parallel groups, but each generated group has only one step."""
-    return [group[0]["name"] for group in groups]
-
-
-def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
-    generated_names = _generated_step_names(old_groups)
-    for group in new_groups:
-        for step in group:
-            if step.get("name") not in generated_names:
-                yield step
-
-
-def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
-    if captions.is_reserved_template_name(name):  # a run's result is read from the nodes of such templates
-        yield f"adds a template {name}, whose name is reserved"
-    runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
-    if runs_a_pod and template.get("serviceAccountName", RUNNER_ACCOUNT) == RUNNER_ACCOUNT:
-        yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
-
-
-def _check_calls(additions: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
-    """Allow the added parts to call only added templates."""
-    for name in dict.fromkeys(_called_templates(additions)):
-        if name == _ANY_TEMPLATE_REF:  # a run's result is read from its nodes by their templates' names
-            yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"
-        elif name in generated:
-            yield f"calls step {name} from another place, without its conditions"
-        elif name not in names:
-            yield f"calls a template {name} that it does not add"
-
-
-def _check_step_order(old: list[Any], new: list[Any]) -> Iterator[str]:
-    """Allow further groups of steps between the generated ones, which stay alone in their groups."""
-    changed = _generated_step_names([group for group in old if group not in new])
-    generated_names = _generated_step_names(old)
-    new_names = [step.get("name") for step in chain.from_iterable(new)]
-    new_order = [name for name in new_names if name in generated_names]
-
-    if changed:
-        yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
-    elif new_order != generated_names:
-        yield "reorders or repeats the steps"
-    elif new[-1] != old[-1]:
-        yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
-
-
-def _called_templates(part: Any) -> Iterator[str]:
-    """Yield the names of the templates that the steps, tasks and lifecycle hooks in a part of the manifest call."""
-    if isinstance(part, list):
-        for element in part:
-            yield from _called_templates(element)
-    elif isinstance(part, dict):
-        for key, value in part.items():
-            if key in ("template", "onExit") and isinstance(value, str):
-                yield value
-            elif key == "templateRef":
-                yield _ANY_TEMPLATE_REF
-            elif key in ("steps", "dag", "tasks", "inline"):
-                yield from _called_templates(value)
-            elif key == "hooks":
-                yield from _called_templates(list(value.values()))
-
-
-def _check_template_fields(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
-    """Compare two versions of a generated template. `where` names the template in the phrases."""
-    for key in _changed_keys(old, new):
-        if key in ("script", "container") and key in old and key in new:
-            yield from _check_container(old[key], new[key], where)
-        elif key == "podSpecPatch" and key not in old:
-            yield from _check_pod_spec_patch(new[key], where)
-        elif key not in _EDITABLE_POD_FIELDS:
-            yield from _check_only_appended(key, old, new, where)
-
-
-def _check_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
-    for key in _changed_keys(old, new):
-        if key not in _EDITABLE_CONTAINER_FIELDS:
-            yield from _check_only_appended(key, old, new, where)
-    for variable in new.get("env", []):
-        if variable not in old.get("env", []) and _RESERVED_VARIABLE.match(variable.get("name", "")):
-            yield f"sets {variable['name']} in {where}"
-
-
-def _check_only_appended(key: str, old: Manifest, new: Manifest, where: str) -> Iterator[str]:
-    if key not in _APPEND_ONLY_FIELDS:
-        yield f"changes `{key}` of {where}"
-    elif not _keeps_entries(old.get(key, []), new.get(key)):
-        yield f"replaces an entry in `{key}` of {where}; append to that list instead"
-
-
-def _check_pod_spec_patch(text: str, where: str) -> Iterator[str]:
-    """Apply the rules for a pod and its main container to the YAML or JSON text of a `podSpecPatch`."""
-    where = f"the podSpecPatch of {where}"
-    try:
-        patch = yaml.safe_load(text) or {}
-        main_containers = [
-            container for container in patch.get("containers", []) if container.get("name") in ("main", None)
-        ]
-    except (yaml.YAMLError, AttributeError, TypeError):
-        yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
-        return
-
-    for key in patch:
-        if key in _FIXED_POD_FIELDS or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
-            yield f"sets `{key}` in {where}"
-    for main in main_containers:
-        # Compared with a container that has only a name, each field of the patch counts as a change.
-        yield from _check_container({"name": main.get("name")}, main, where)
-
-
-def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
-    return [key for key in {**old, **new} if old.get(key) != new.get(key)]
-
-
 def _keeps_labels(old: Manifest, new: Manifest) -> bool:
     """Return whether every old label is still there with the same value."""
     return all(label in new.get("labels", {}).items() for label in old["labels"].items())
-
-
-def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:
-    """Return whether every old entry is unchanged, and no added entry overrides one by using its name."""
-    new = new or []
-    names = [entry.get("name") for entry in old]
-    reuses_a_name = any(entry not in old and entry.get("name") in names for entry in new)
-    return all(entry in new for entry in old) and not reuses_a_name
-
-
-def find_differing_paths(left: Any, right: Any, path: str = "") -> Iterator[str]:
-    """Yield the path of each value in which two manifests differ."""
-    if isinstance(left, dict) and isinstance(right, dict):
-        for key in {**left, **right}:
-            yield from find_differing_paths(left.get(key), right.get(key), f"{path}.{key}".lstrip("."))
-    elif isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
-        for index, (left_item, right_item) in enumerate(zip(left, right, strict=True)):
-            yield from find_differing_paths(left_item, right_item, f"{path}[{index}]")
-    elif left != right:
-        yield path

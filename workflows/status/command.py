@@ -72,8 +72,8 @@ def status(
     output: Annotated[StatusFormat, typer.Option("-o", "--output", help="Output format.")] = StatusFormat.TABLE,
 ) -> None:
     """Show a rollout's progress: machines being replaced or blocked, the reason, the time left, and any problems."""
-    from workflows.live.safeguards import unaccounted_volume_notices
     from workflows.live.status_builder import build_status
+    from workflows.live.volume_questions import unaccounted_volume_notices
     from workflows.status.show import print_status
 
     if every:
@@ -153,8 +153,8 @@ def explain(
     from workflows.live.hook_log import read_hook_log
     from workflows.live.last_failure import last_failure
     from workflows.live.mutex import read_mutex_notices
-    from workflows.live.safeguards import blocking_volume_notices
     from workflows.live.storage import missing_copy_notices
+    from workflows.live.volume_questions import blocking_volume_notices
     from workflows.status.advice_text import render_advice
     from workflows.status.explain import build_advice
 

@@ -13,7 +13,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, NAMESPACE, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests import hooks, rbac
-from workflows.manifests.customize_rules import find_differing_paths
+from workflows.manifests.differences import find_differing_paths
 from workflows.submission.workflow import APPLY_COMMAND
 
 APPLY_MANAGEMENT_OVERLAY = "kubectl apply -k overlay/management/capi-rollout"

@@ -1,0 +1,42 @@
+"""The titles and descriptions that the Argo UI shows for the exported WorkflowTemplates."""
+
+from workflows.site import Site
+
+WATCH_MODE_DESCRIPTION = (
+    "Watches while Cluster API replaces the machines of a cluster that has none to spare. Cluster API moves control "
+    "plane and workers as soon as both are applied; a run holds nothing back. When more machines are down than "
+    "allowed, it ends red and hands you the commands that stop the controllers."
+)
+ENFORCE_MODE_DESCRIPTION = (
+    "Rolls out a cluster that has no spare machine: control plane first, then workers, one machine at a time. "
+    "Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current "
+    "machine. After a change to workers alone, submit a run with scope=workers."
+)
+
+MAX_NAMED_CLUSTERS = 20
+"""The maximum number of enforced clusters listed in the template's description."""
+
+
+def _ui_annotations(title: str, description: str) -> dict[str, str]:
+    return {"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description}
+
+
+DRILL_ANNOTATIONS = _ui_annotations(
+    "CAPI rollout drill",
+    "Tries a cluster's preconditions, checks, notification, hooks and storage steps. It replaces no machine. "
+    "Set clusterName and clusterNamespace; the result is the log of the last `verdict` step.",
+)
+
+
+def run_annotations(site: Site) -> dict[str, str]:
+    """Return the annotations with the title and description that the Argo UI shows."""
+    if not site.enforced:
+        return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE_DESCRIPTION)
+    if site.enforced == site.clusters:
+        return _ui_annotations("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE_DESCRIPTION)
+
+    names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:MAX_NAMED_CLUSTERS])
+    if len(site.enforced) > MAX_NAMED_CLUSTERS:
+        names += f" and {len(site.enforced) - MAX_NAMED_CLUSTERS} more"
+    description = f"{names}: {ENFORCE_MODE_DESCRIPTION} Other clusters: {WATCH_MODE_DESCRIPTION}"
+    return _ui_annotations("CAPI rollout: enforces or watches, by cluster", description)
