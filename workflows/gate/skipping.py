@@ -35,13 +35,13 @@ class SkipRequest:
     If neither this nor `only_workloads` is set, the whole replacement is closed.
     """
     expected_since: str = ""
-    """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
+    """The `Replacement.started_at_rfc3339` that the operator has seen. If empty, any is accepted."""
     only_workloads: bool = False
     """Whether only the record's baseline is dropped."""
 
 
 def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
-    """Return the stored record that the command is about. Raises NotApplicable."""
+    """Return the stored record that the command is about. Raises SkipNotApplicable."""
     records = {record.name: record for record in gate.records.replacements}
     record = records.get(request.replacement_name)
     if record is None:
@@ -50,7 +50,8 @@ def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
 
     if request.expected_since and request.expected_since != record.started_at_rfc3339:
         raise SkipNotApplicable(
-            f"{record} has changed: its latest removal began at {record.started_at_rfc3339}, not at {request.expected_since}"
+            f"{record} has changed: its latest removal began at {record.started_at_rfc3339}, "
+            f"not at {request.expected_since}"
         )
     if request.hooks_machine_name and not record.has_pending_hooks(request.hooks_machine_name):
         pending = join_truncated(hooks.machine_name for hooks in record.departures_awaiting_hooks) or "none"
@@ -81,15 +82,14 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
 
 
 def apply_skip(gate: Gate, request: SkipRequest) -> Object:
-    """Return the RolloutPermit as `gate skip` writes it. Raises NotApplicable."""
+    """Return the RolloutPermit as `gate skip` writes it. Raises SkipNotApplicable."""
     name = find_record_to_skip(gate, request).name
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
     if request.hooks_machine_name:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = _without_key(entries[name], "availableAt")
-        entry["pending"] = [
-            hooks for hooks in get_list(entry, "pending") if hooks["machine"] != request.hooks_machine_name
-        ]
+        pending = get_list(entry, "pending")
+        entry["pending"] = [hooks for hooks in pending if hooks["machine"] != request.hooks_machine_name]
         entries[name] = entry
     elif request.only_workloads:
         entries[name] = _without_key(entries[name], "baseline")

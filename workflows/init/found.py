@@ -19,6 +19,7 @@ from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.holding.deployments import find_provider_deployments
 from workflows.init import advice, management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
+from workflows.init.strategy import suggest_strategy_edits
 from workflows.site import Site
 from workflows.site.clusters import Exempt
 from workflows.site.installation import EventBus
@@ -130,7 +131,7 @@ class _ClusterReader:
             adapter, control_plane, machines, provider_deployments, self._can_gate
         )
         if not exempt.control_plane:
-            notes += advice.suggest_strategy_edits(cluster, control_plane, adapter, enforce=enforce)
+            notes += suggest_strategy_edits(cluster, control_plane, adapter, enforce=enforce)
         notes += _worker_strategy_notes(cluster, workers, exempt, enforce=enforce)
         if enforce and not self._reboots_hosts:
             notes += note_hosts_without_bmc(self._client, machines)
@@ -196,7 +197,7 @@ class _ClusterReader:
 def _worker_strategy_notes(cluster: Object, workers: list[Object], exempt: Exempt, *, enforce: bool) -> Iterator[str]:
     for pool in workers:
         if get_str(pool, "metadata", "name") not in exempt.machine_deployments:
-            yield from advice.suggest_strategy_edits(cluster, pool, enforce=enforce)
+            yield from suggest_strategy_edits(cluster, pool, enforce=enforce)
 
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:

@@ -73,7 +73,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     server: ServerOption = None,
     connects: ConnectOption = True,
     applies: Annotated[bool, typer.Option("--apply/--no-apply", help="Apply the manifests with kubectl.")] = True,
-    shortens: Annotated[
+    shortens_sync_period: Annotated[
         bool, typer.Option("--sync-period/--no-sync-period", help="Set Cluster API's sync period to 1m.")
     ] = True,
     yes: YesOption = False,
@@ -101,7 +101,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         cluster_name=cluster,
         namespace=namespace,
         applies_manifests=applies,
-        shortens_sync_period=shortens,
+        shortens_sync_period=shortens_sync_period,
         workload_access=(route.kubeconfig, route.context),
         pull_secrets=validate_pull_secrets(image_pull_secret),
     )

@@ -1,10 +1,9 @@
-"""The steps that export the manifests and apply them."""
+"""The step of `install` that applies the exported manifests with kubectl."""
 
 import re
 import shlex
 import shutil
 import subprocess
-from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
@@ -15,55 +14,15 @@ from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import DoctorFacts
-from workflows.exporter.changes import Change
-from workflows.exporter.for_commands import export_files
-from workflows.exporter.gate_notes import crd_install_note
 from workflows.exporter.overlay import BUNDLE_FOLDER
 from workflows.init import register
 from workflows.install import gates, objects
 from workflows.install.steps import InstallStep
-from workflows.site import Site
 from workflows.terminal.console import print_message
-from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
 KUBECTL_TIMEOUT_SECONDS = 300
 """The seconds after which kubectl counts as hung."""
-
-
-def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:
-    """Return the step that writes the files, unless they are up to date, and the notes of `export`.
-
-    `applies` is whether `install` will also apply the files.
-    """
-    export = export_files(site, path.parent, check=True)
-    if not export.has_image:
-        raise CommandError(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
-
-    todos = [todo.text().rstrip() for todo in export.todos]
-    # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would miss some objects.
-    would_apply_partly = applies and bool(todos)
-    # This is refused even with --no-apply: a binding whose RolloutPermit is in another namespace rejects every update.
-    would_move_objects = any(todo.moved for todo in export.todos)
-    if would_apply_partly or would_move_objects:
-        raise CommandError(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
-
-    notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
-    notes = [note for note in notes if note and note != crd_install_note(path.parent)]  # `_apply` installs the CRD
-    if not export.changes:
-        return [], notes
-
-    def write() -> None:
-        export_files(load_site(path, for_export=True), path.parent, check=False)
-
-    details = _describe_changes(export.changes)
-    return [InstallStep(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
-
-
-def _describe_changes(changes: Collection[Change]) -> tuple[str, ...]:
-    if all(change.old is None for change in changes):
-        return (f"create {len(changes)} files",)
-    return tuple(f"{change.verb} {change.path}" for change in changes)
 
 
 def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str | None) -> InstallStep:

@@ -26,7 +26,7 @@ from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
 from workflows.holding.deployments import format_version
 from workflows.init import event_bus, management
-from workflows.install import access, config, gates, manifests, sync_period, unconnected
+from workflows.install import access, config, export, gates, manifests, sync_period, unconnected
 from workflows.install.steps import InstallStep
 from workflows.manifests.metadata import PART_OF_LABELS
 from workflows.site import Cluster, Site
@@ -80,7 +80,7 @@ def plan_install(
     site = config_file.site
     root = flags.config_path.parent
 
-    export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies_manifests)
+    export_steps, export_notes = export.export_steps(site, flags.config_path, applies=flags.applies_manifests)
     template = build_template(site) if site.has_hooks else None
     facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)

@@ -7,7 +7,7 @@ from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.permits import Override
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from workflows.holding.gaps import GateGap
+from workflows.holding.evidence import GateGap
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission_state, is_gate_active
 from workflows.live.policy_liveness import Liveness

@@ -10,7 +10,7 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from workflows.holding.gaps import GateGap
+from workflows.holding.evidence import GateGap
 from workflows.live.insight import Insight, Level
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange

@@ -12,7 +12,7 @@ from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.holding.gaps import GateGap
+from workflows.holding.evidence import GateGap
 from workflows.live.insight import Insight, Level
 from workflows.plan import protection
 from workflows.plan.changes import ClusterKey, cluster_key_of

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from guards.core.model import Pool
 from guards.shared.canary import pool_key
-from workflows.holding.gaps import GateGap
+from workflows.holding.evidence import GateGap
 from workflows.live.insight import Insight
 from workflows.plan.accounting.model import FileClassification
 from workflows.plan.changes import ClusterKey

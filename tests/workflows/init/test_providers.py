@@ -14,7 +14,7 @@ from tests.support.cli.fakeapi import kubeconfig, status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
 from tests.workflows.init.test_init import CLUSTERS, DEPLOYMENTS, edit, printed_edits
-from workflows.init import advice
+from workflows.init.strategy import suggest_strategy_edits
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough
@@ -134,8 +134,8 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
     pool = {"apiVersion": "x/v1beta2", "metadata": {"name": "a-x7k2p", "labels": labels}, "spec": {"replicas": 3}}
     said = [
-        *advice.suggest_strategy_edits(cluster, pool, registry.adapter_for_provider("kubeadm")),
-        *advice.suggest_strategy_edits(cluster, pool),
+        *suggest_strategy_edits(cluster, pool, registry.adapter_for_provider("kubeadm")),
+        *suggest_strategy_edits(cluster, pool),
     ]
     control_plane, workers = (each["spec"] for each in printed_edits("\n".join([*said, ""])))
     assert control_plane["template"]["spec"]["rollout"]["strategy"]["rollingUpdate"] == {"maxSurge": 0}

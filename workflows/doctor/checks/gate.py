@@ -35,7 +35,7 @@ from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.holding.gaps import GateGap
+from workflows.holding.evidence import GateGap
 from workflows.live.policy_liveness import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE

@@ -18,7 +18,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.deployments import read_flag, read_service_account
-from workflows.holding.gaps import EXPORT_HINT
+from workflows.holding.evidence import EXPORT_HINT
 from workflows.live.policy_liveness import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.protection import CORE_ACCOUNT

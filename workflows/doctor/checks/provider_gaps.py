@@ -28,7 +28,8 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
 from workflows.holding.deployments import ProviderController, find_provider_deployments, format_version, read_controller
-from workflows.holding.gaps import GatedPool, GateEvidence, GateGap, collect_annotation_keys, find_gap
+from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
+from workflows.holding.gaps import find_gap
 from workflows.holding.policy import GatePolicy, read_policy
 from workflows.site import Cluster
 

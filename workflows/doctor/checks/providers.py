@@ -21,7 +21,7 @@ from workflows.doctor.checks.programs import find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.deployments import find_container
-from workflows.holding.gaps import EXPORT_HINT
+from workflows.holding.evidence import EXPORT_HINT
 from workflows.site import Cluster
 
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"

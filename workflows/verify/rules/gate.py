@@ -24,7 +24,8 @@ from workflows.holding.deployments import (
     parse_image_version,
     read_controller,
 )
-from workflows.holding.gaps import GatedPool, GateEvidence, GateGap, find_gap
+from workflows.holding.evidence import GatedPool, GateEvidence, GateGap
+from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, GatePolicy, read_policy
 from workflows.verify.appliers.model import Applier
 from workflows.verify.configs import ClusterEntry

@@ -1,0 +1,78 @@
+"""What is known about a Cluster's admission gate, and how a pool that it does not hold is reported."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from guards.kube.fields import get_dict, get_label, get_str
+from guards.kube.ports import Object
+from guards.parameters import Role
+from guards.shared.naming import CONTROL_PLANE_LABEL
+from workflows.holding.deployments import ProviderController
+from workflows.holding.policy import GatePolicy
+
+EXPORT_HINT = "in rollout.yaml, then capi-rollout export"
+APPLY_HINT = f"{EXPORT_HINT}, and apply"
+EXPORT_AGAIN_HINT = "run capi-rollout export, and apply gate-policy.yaml"
+UPGRADE_HINT = "follow docs/migrating.md#upgrade-the-controllers"
+
+
+@dataclass(frozen=True, slots=True)
+class GatedPool:
+    """A pool of any kind, supported or not, that the gate may be expected to hold."""
+
+    kind: str
+    name: str
+    scope: Role
+    providers: tuple[str, ...] = ()
+    """The providers that may run this control plane. A manifest can fit several, and an unsupported kind has none."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}".strip()
+
+
+@dataclass(frozen=True, slots=True)
+class GateEvidence:
+    """What is known about one Cluster's gate, from the cluster or from git. Unknown fields keep their defaults."""
+
+    inactive_reason: str = ""
+    """Why the policy is not in effect."""
+    configured_providers: tuple[str, ...] = ()
+    """The `controlPlaneProvider` of the config file and of the WorkflowTemplate, in that order."""
+    exempt_pool_keys: tuple[str, ...] | None = None
+    """The keys of the pools that are configured as exempt. None if they are unknown."""
+    policy: GatePolicy | None = None
+    controllers: tuple[ProviderController, ...] = ()
+    is_account_missing: bool = False
+    """Whether the ServiceAccount that the policy names is known not to exist."""
+    annotation_keys_by_machine: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The keys of the annotations of each control-plane Machine that is not being deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class GateGap:
+    """A pool that the gate does not hold, and why."""
+
+    pool: GatedPool
+    cause: str
+    fix_message: str = ""
+    """Empty if the pool is meant to go without permits."""
+    upgrade_message: str = ""
+    """If the provider is too old: to which release to upgrade it, and how."""
+
+    @property
+    def contradicts_config(self) -> bool:
+        """Whether the gap contradicts the configuration."""
+        return bool(self.fix_message)
+
+    def __str__(self) -> str:
+        return f"the gate does not hold {self.pool}: {self.cause}"
+
+
+def collect_annotation_keys(machines: Iterable[Object]) -> dict[str, frozenset[str]]:
+    """Return `GateEvidence.annotation_keys_by_machine` for the Machines of one Cluster."""
+    annotations = {}
+    for machine in machines:
+        is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
+        if is_control_plane and not get_str(machine, "metadata", "deletionTimestamp"):
+            annotations[get_str(machine, "metadata", "name")] = frozenset(get_dict(machine, "metadata", "annotations"))
+    return annotations
