@@ -15,23 +15,21 @@ Each simulation is first set up as a `PreparedRun`, and then performed. `--compa
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 from typer.core import TyperCommand
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
-from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_output, print_warnings
+from workflows.rehearse.choices import REMEDIATION_HEADING, fault_names, print_scenarios, scenario_names
+from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_warnings
 from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
 from workflows.terminal.options import ClusterOptions, parameter_flags, parse_run_parameters
 from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
-    from workflows.rehearse.blueprint import Blueprint
-    from workflows.rehearse.own import Settings
     from workflows.rehearse.play import PreparedRun
-    from workflows.rehearse.source import ClusterSource
 
 EXAMPLES = """\b
 examples:
@@ -54,17 +52,6 @@ NOT_SIMULATED_NOTE = (
     "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
     "even if you have configured them."
 )
-MANY_MACHINES = 100
-"""Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""
-REMEDIATION_HEADING = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
-
-
-class _Choice(NamedTuple):
-    """A scenario or a fault in the list. The fields are the keys of `-o json`."""
-
-    name: str
-    summary: str
-    exit: int
 
 
 class CommandWithFaultList(TyperCommand):
@@ -88,19 +75,6 @@ class CommandWithFaultList(TyperCommand):
         super().format_epilog(ctx, formatter)
 
 
-def _scenario_names() -> list[str]:
-    from guards.simulator.catalogue import FAULTS
-    from guards.simulator.scenarios import SCENARIOS
-
-    return list(dict.fromkeys((*SCENARIOS, *FAULTS)))
-
-
-def _fault_names() -> list[str]:
-    from guards.simulator.catalogue import FAULTS
-
-    return list(FAULTS)
-
-
 @handle_command_errors
 @parameter_flags(without=("tcpGeneration", *REPAIR_PARAMETERS))
 def rehearse(  # noqa: PLR0913 - a parameter is a flag
@@ -110,7 +84,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         typer.Argument(
             metavar="SCENARIO",
             help="What to simulate on the example cluster: a scenario, a fault or its rule. Omit it to list them.",
-            autocompletion=_scenario_names,
+            autocompletion=scenario_names,
         ),
     ] = None,
     from_cluster: Annotated[
@@ -124,7 +98,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     ] = None,
     fault: Annotated[
         list[str] | None,
-        typer.Option(metavar="NAME[@POOL]", help="Inject a fault. Repeatable.", autocompletion=_fault_names),
+        typer.Option(metavar="NAME[@POOL]", help="Inject a fault. Repeatable.", autocompletion=fault_names),
     ] = None,
     only: Annotated[str | None, typer.Option(metavar="POOL", help="Simulate a change to this pool only.")] = None,
     enforce: Annotated[
@@ -145,6 +119,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
+    from workflows.rehearse.loading import prepare_upgrades
     from workflows.rehearse.own import Settings, prepare_example
     from workflows.rehearse.source import ClusterSource
 
@@ -162,7 +137,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
             "on the list of scenarios", log=log, seed=seed, **passed_flags(options.arguments)
         )
         print_warnings(warnings)
-        _print_scenarios(output)
+        print_scenarios(output)
         return
     if scenario is not None and is_own_cluster:
         raise _example_only_error(scenario)
@@ -173,7 +148,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     settings_per_mode = [Settings(options.arguments | mode, seed, api) for mode in modes]
     with _usage_errors(is_own_cluster=is_own_cluster):
         if scenario is None:
-            prepared_runs = _prepare_upgrades(source, settings_per_mode, faults=fault or [], only=only, save=save)
+            prepared_runs = prepare_upgrades(source, settings_per_mode, faults=fault or [], only=only, save=save)
         else:
             prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
         if log and is_own_cluster:
@@ -189,23 +164,6 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 def _warn_of_connection_flags(options: ClusterOptions) -> None:
     warnings = unused_flag_warnings("without --from-cluster", kubeconfig=options.kubeconfig, context=options.context)
     print_warnings(warnings)
-
-
-def _prepare_upgrades(
-    source: "ClusterSource",
-    settings_per_mode: "list[Settings]",
-    *,
-    faults: list[str],
-    only: str | None,
-    save: Path | None,
-) -> "list[PreparedRun]":
-    """Load the user's cluster, save it if asked to, and set up its upgrade in each mode."""
-    from workflows.rehearse.own import commit_play
-
-    blueprint = _load_blueprint(source)
-    if save is not None:
-        _save_snapshot(blueprint, save)
-    return [commit_play(blueprint, faults, only, settings, source.command_line_flags) for settings in settings_per_mode]
 
 
 def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bool) -> list[dict[str, str]]:
@@ -224,7 +182,7 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bo
 
 
 def _example_only_error(scenario: str) -> CommandError:
-    instead = f"use --fault {scenario}" if scenario in _fault_names() else f"omit {scenario}"
+    instead = f"use --fault {scenario}" if scenario in fault_names() else f"omit {scenario}"
     return CommandError(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
 
 
@@ -256,65 +214,3 @@ def _run_and_compare(watch: "PreparedRun", enforce: "PreparedRun") -> int:
     watched, enforced = compare.simulate_both_modes(watch, enforce)
     typer.echo(compare.render_chart(watched, enforced), nl=False)
     return enforced.rehearsal.exit
-
-
-def _load_blueprint(source: "ClusterSource") -> "Blueprint":
-    """Return the description of the cluster. Refuse an unsupported provider, and warn of a large cluster."""
-    from guards.simulator.state import SIMULATED_PROVIDERS
-
-    blueprint = source.load_blueprint()
-    provider = blueprint.control_plane_provider
-    if provider not in (None, *SIMULATED_PROVIDERS):
-        raise CommandError(
-            Exit.REFUSED,
-            f"{blueprint.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
-            f"simulated. Next: capi-rollout plan --cluster {blueprint.namespace}/{blueprint.cluster}",
-        )
-
-    machines = sum(pool.replicas for pool in blueprint.pools)
-    if machines > MANY_MACHINES:
-        print_message(
-            f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
-            "with a small pool, or lower the replicas in a snapshot from --save FILE."
-        )
-
-    return blueprint
-
-
-def _save_snapshot(blueprint: "Blueprint", path: Path) -> None:
-    from workflows.rehearse import snapshots
-
-    try:
-        snapshots.save(blueprint, path)
-    except snapshots.BadSnapshot as error:
-        raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
-    except OSError as error:
-        raise CommandError(Exit.REFUSED, f"{path}: cannot be written ({error.strerror})") from error
-    next_command = f"capi-rollout rehearse --snapshot {path}"
-    print_message(f"saved {blueprint.cluster} to {path}, without secrets. Next: {next_command}")
-
-
-def _print_scenarios(output: OutputFormat) -> None:
-    """Print the scenarios and faults that can be simulated on the example cluster."""
-    from guards.simulator.catalogue import FAULTS
-    from guards.simulator.scenarios import SCENARIOS
-
-    scenarios = [
-        _Choice(name, scenario.summary, int(scenario.expected_exit_code)) for name, scenario in SCENARIOS.items()
-    ]
-    faults = [
-        _Choice(name, fault.label, int(fault.expected_exit_code))
-        for name, fault in FAULTS.items()
-        if name not in SCENARIOS
-    ]
-
-    scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"
-    fault_section = f"{REMEDIATION_HEADING}:\n{_format_choices(faults)}"
-    table = f"{scenario_section}\n\n{fault_section}"
-    choices = scenarios + faults
-    names = "\n".join(choice.name for choice in choices)
-    print_output([choice._asdict() for choice in choices], output, table=table, name=names)
-
-
-def _format_choices(choices: list[_Choice]) -> str:
-    return "\n".join(f"{choice.name:<20} {choice.exit:>2}  {choice.summary}" for choice in choices)

@@ -39,7 +39,7 @@ def read_blueprint(
     """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
 
     `target` selects the Cluster, and `run_parameters` holds the parameters for the simulated run, as text by name.
-    Raises NothingToRehearse or an error from guards.kube.errors.
+    Raises NothingToRehearseError or an error from guards.kube.errors.
     """
     whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, whole_cluster).poll()

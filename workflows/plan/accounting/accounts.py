@@ -23,7 +23,7 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import NamedTuple
 
-from workflows.plan.accounting import appliers, topology
+from workflows.plan.accounting import appliers, topology_inputs
 from workflows.plan.accounting.applier_manifests import find_manifest_doubts
 from workflows.plan.accounting.charts import ChartClassifier
 from workflows.plan.accounting.config_file import classify_config_files
@@ -99,7 +99,7 @@ class ChangeTracer:
         after = self.machine_changes.after
         before = self.machine_changes.before
         controller_doubts = find_controller_doubts(after, before)
-        class_doubts = topology.find_class_doubts(after, before)
+        class_doubts = topology_inputs.find_class_doubts(after, before)
         for doubt, objects in (*controller_doubts, *class_doubts):
             self.add_doubt(doubt, objects)
 

@@ -1,11 +1,11 @@
 """Find which of the files that differ between two commits are read by an applier.
 
-`ChangedFileIndex` is built once for the two commits (a `GitRange`), and `files_read_by` is then called for each applier of
-each commit. What an applier reads depends on the kind of each of its builds:
+`ChangedFileIndex` is built once for the two commits (a `GitRange`), and `files_read_by` is then called for each applier
+of each commit. What an applier reads depends on the kind of each of its builds:
 
 - A chart reads its values files, and its own folder except `crds`.
 - A plugin is assumed to read everything below its folder.
-- A kustomization or a plain folder reads the files that were recorded in `build.files` when it was rendered.
+- A kustomization or a plain folder reads the files that were recorded in `build.file_paths` when it was rendered.
 
 That record can be incomplete: a kustomization may name a transformer or a chart that the rendering does not open. Such
 inputs are added here. A changed file is also found under its *aliases*, the paths that reach it through a symlink.

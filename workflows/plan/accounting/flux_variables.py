@@ -35,14 +35,16 @@ def find_variable_blind_spots(change: ApplierChange) -> Iterator[tuple[AppliedOb
     else:
         return
 
-    text = "its variables, or their use, have changed, and not all their values are known"
+    message = "its variables, or their use, have changed, and not all their values are known"
     for built_object in affected:
         changed_manifest = change.changed_files & {built_object.file_path}
-        files = change.changed_shared_files | changed_manifest
-        yield (
-            (after, built_object),
-            BlindSpot(subject_name=after.display_name, location=change.location, message=text, changed_files=files),
+        blind_spot = BlindSpot(
+            subject_name=after.display_name,
+            location=change.location,
+            message=message,
+            changed_files=change.changed_shared_files | changed_manifest,
         )
+        yield (after, built_object), blind_spot
 
 
 def _objects_with_changed_uses(after: Applier, before: Applier, *, is_post_build_changed: bool) -> Iterator[Object]:

@@ -1,10 +1,10 @@
 """Decide whether the rules understand a difference in a Cluster API object or a host. By default they do not.
 
 Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
-harmless, or they may not know the field. This module tells those cases apart with lists of known fields. Any other edit
+harmless, or they may not know the field. This module tells those cases apart, using `edited_fields`. Any other edit
 becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
 
-A `ObjectDiff` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
+An `ObjectDiff` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
 module predicts its effect. `MachineChanges.find_doubts` is the only entry point, and the first matching case decides:
 
 1. Nothing applies the object: a doubt.
@@ -19,36 +19,21 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Literal
 
-from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_HEALTH_CHECK, SIDERO_GROUP
+from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_HEALTH_CHECK
 from workflows.plan.accounting import topology
-from workflows.plan.accounting.fields import is_label_or_annotation, is_path_under, significant_edits
+from workflows.plan.accounting.edited_fields import EditedFields, is_template
+from workflows.plan.accounting.fields import significant_edits
 from workflows.plan.accounting.model import Doubt, ObjectDiff, doubt_from_diff, namespace_of
 from workflows.plan.changes import ANY_CLUSTER, ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange, PoolReduction
-from workflows.verify.edits.schema import get_spec_schema, has_field
-from workflows.verify.edits.values import FieldPath, format_field_path, has_placeholder
 from workflows.verify.objects import CLUSTER_CLASS, Object, may_be_same_namespace
-from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
 from workflows.verify.rules.lost_hosts import HostLoss
 from workflows.verify.rules.pruned import has_machines
-from workflows.verify.rules.references import declared_cluster_name, resolve_references
+from workflows.verify.rules.references import declared_cluster_name
 from workflows.verify.rules.removed_objects import is_same_cluster
 from workflows.verify.tree import AppliedObject, Tree, name_of
 
-_PROVISIONING_FIELDS = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
-_UNDERSTOOD_FIELDS = {
-    ("metal3.io", "BareMetalHost"): ("spec.online", "spec.description"),
-    (SIDERO_GROUP, "Server"): (*_PROVISIONING_FIELDS, "spec.cordoned"),
-    (SIDERO_GROUP, "ServerClass"): (*_PROVISIONING_FIELDS, "spec.selector", "spec.qualifiers"),
-    (SIDERO_GROUP, "Environment"): ("spec",),
-    (CLUSTER.group, MACHINE_HEALTH_CHECK.name): ("spec.nodeStartupTimeout", "spec.checks.nodeStartupTimeoutSeconds"),
-    (CLUSTER.group, "MachineDrainRule"): ("spec",),
-}
-"""The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
-_MAX_KEYS_IN_MESSAGE = 8
-"""A message names a deeply nested field by only the start of its path."""
 _SAFE_TO_ADD_KINDS = re.compile("(Template|Machine|Cluster|Class|Identity|Environment|Pool|Rule)$")
 """The endings of the kinds that do nothing until another object refers to them, or that only add machines."""
 
@@ -71,7 +56,8 @@ class MachineChanges:
             cluster_key = cluster_key_of(tree, difference.latest_applied_object)
         if not any(applier.is_deployed for applier, _ in difference.applied_versions):
             # The user can silence this doubt, for example by listing a folder of examples as `unrelated`.
-            text = f"{difference.change_description}, but nothing in this tree applies it; applying it may replace machines"
+            change = difference.change_description
+            text = f"{change}, but nothing in this tree applies it; applying it may replace machines"
             yield replace(doubt_from_diff(difference, text), cluster_key=cluster_key)
         elif not self._is_loss_reported(difference):
             doubt = self._find_doubt(difference, cluster_key)
@@ -138,96 +124,13 @@ class MachineChanges:
         has_pools = new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS)
         edits = topology.diff_topology(new, old) if has_pools else significant_edits(new, old)
         for path, values in edits.items():
-            if reason := self._why_field_is_in_doubt(difference, path, values):
+            if reason := self._edited_fields.why_in_doubt(difference, path, values):
                 return doubt_from_diff(difference, reason, new.place(*path))
         return None
 
-    def _why_field_is_in_doubt(
-        self, difference: ObjectDiff, path: FieldPath, values: tuple[object, object]
-    ) -> str | None:
-        """Return why the effect of one edited field is unknown, or None if it is understood."""
-        new, old = difference.object_versions
-        new_value, old_value = values
-        name = _format_field_name(path)
-
-        is_replica_count = path[-1] == "replicas"
-        if is_replica_count and old_value is None and topology.is_sized_outside_git(old, path):
-            return f"{name} is new, and the present number of machines is unknown"
-        if is_replica_count and new_value is None and "topology" in path:
-            return f"{name} is removed, and Cluster API may then scale the pool down to its default"
-
-        # A value such as `${VERSION}` is unknown. For a template that does not matter, because only the fact that it
-        # was edited decides the effect.
-        if any(map(has_placeholder, values)) and not _is_template(new):
-            return f"{name} has changed, and its value is filled in later"
-        if path[0] == "metadata" and path[-1] == "namespace":
-            reason = "may move to another namespace, which deletes it in the old one"
-            return reason if _changes_namespace(difference) else None
-        if is_replica_count and not all(map(_is_absent_or_integer, values)):
-            return f"{name} has changed, and is not written as a whole number"
-        if is_label_or_annotation(path) and not _is_metadata_understood(new, path):
-            return f"{name} has changed, and plan does not evaluate that label or annotation"
-
-        if path == ("apiVersion",) or self._is_known_field(difference, path):
-            return None
-        return f"{name} has changed, and plan does not evaluate that{self._unused_note(new)}"
-
-    def _is_known_field(self, difference: ObjectDiff, path: FieldPath) -> bool:
-        """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
-        new, old = difference.object_versions
-        if has_machines(new) and path == ("spec", "replicas"):
-            return True
-        if new.is_pool:
-            schemas = get_spec_schema(new.kind, new.version), get_spec_schema(old.kind, old.version)
-            return path[0] == "spec" and any(has_field(schema, path[1:]) for schema in schemas)
-        if new.is_kind(CLUSTER):
-            return _is_cluster_edit_understood(new, old, path)
-        if new.is_kind(CLUSTER_CLASS):
-            return self._is_in_use(new) and is_path_under(path, topology.KNOWN_CLASS_FIELDS)
-        if _is_template(new):
-            return self._is_template_edit_understood(new, old)
-        return is_path_under(path, _UNDERSTOOD_FIELDS.get((new.group, new.kind), ()))
-
-    def _is_template_edit_understood(self, new: Object, old: Object) -> bool:
-        if new.is_machine_template and self._is_used_by_topology(new):
-            # A provider without a webhook admits a forbidden edit, and the ClusterClass then rolls it out.
-            return not find_forbidden_edits(new, old)
-        if self._is_in_use(new):
-            return True
-
-        # A template that nothing here uses may belong to a ClusterClass in another repository, which would roll
-        # out the edit. That is ruled out only if the edit is rejected, or leaves the template's content the same.
-        if find_forbidden_edits(new, old):
-            return True
-        return not find_template_edits(new, old)
-
-    def _unused_note(self, resource: Object) -> str:
-        """Return the clause to append to a doubt about an unused template or ClusterClass."""
-        is_template_or_class = _is_template(resource) or resource.is_kind(CLUSTER_CLASS)
-        if is_template_or_class and not self._is_in_use(resource):
-            return ", because no pool of this tree uses it"
-        return ""
-
-    def _is_in_use(self, template_or_class: Object) -> bool:
-        return id(template_or_class) in self._template_users
-
-    def _is_used_by_topology(self, template: Object) -> bool:
-        return self._template_users.get(id(template)) == "topology"
-
     @cached_property
-    def _template_users(self) -> dict[int, Literal["pool", "topology"]]:
-        """Map the `id` of each template and ClusterClass in use to its user. A Cluster's topology outranks a pool."""
-        users: dict[int, Literal["pool", "topology"]] = {}
-        for applier, resource in self.after.applied_objects:
-            if not applier.is_deployed:
-                continue
-            if resource.is_pool:
-                for _, template in resolve_references(self.after, applier, resource):
-                    users.setdefault(id(template), "pool")
-            elif resource.is_kind(CLUSTER):
-                for part in topology.find_class_objects(self.after, applier, resource):
-                    users[id(part)] = "topology"
-        return users
+    def _edited_fields(self) -> EditedFields:
+        return EditedFields(self.after)
 
     @cached_property
     def _lost_host_ids(self) -> set[int]:
@@ -241,58 +144,10 @@ class MachineChanges:
         return _cluster_names(self.after) - _cluster_names(self.before)
 
 
-def _format_field_name(path: FieldPath) -> str:
-    if is_label_or_annotation(path):
-        return str(path[-1])
-    return format_field_path(path[:_MAX_KEYS_IN_MESSAGE])
-
-
-def _is_absent_or_integer(value: object) -> bool:
-    return value is None or type(value) is int  # `isinstance` would accept a boolean
-
-
-def _is_cluster_edit_understood(new: Object, old: Object, path: FieldPath) -> bool:
-    for reference in ("controlPlaneRef", "infrastructureRef"):
-        is_edited = path[:2] == ("spec", reference)
-        if is_edited and _referenced_group(new, reference) != _referenced_group(old, reference):
-            return False  # the same kind and name in another API group is another object
-    return is_path_under(path, topology.KNOWN_CLUSTER_FIELDS)
-
-
-def _referenced_group(cluster: Object, reference: str) -> str:
-    """Return a reference's API group, which v1beta2 gives as `apiGroup` and v1beta1 in `apiVersion`."""
-    if group := cluster.root.text("spec", reference, "apiGroup"):
-        return group
-    return cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
-
-
 def _cluster_names(tree: Tree) -> set[str]:
     return {resource.name for _, resource in tree.applied_objects if resource.is_kind(CLUSTER)}
 
 
-def _changes_namespace(difference: ObjectDiff) -> bool:
-    """Return whether adding or removing `metadata.namespace` changes the namespace that the object ends up in."""
-    namespaces = {namespace_of(applied) or "default" for applied in difference.applied_versions}
-    return len(namespaces) > 1
-
-
-def _is_template(resource: Object) -> bool:
-    """Return whether this is a template of machines, whose edits the rules `immutable` and `no-effect` judge."""
-    if resource.is_machine_template:
-        return True
-    if resource.group == BOOTSTRAP_GROUP:
-        return resource.kind.endswith("Template")
-    return resource.kind.endswith(("ControlPlaneTemplate", "DataTemplate"))
-
-
-def _is_metadata_understood(resource: Object, path: FieldPath) -> bool:
-    """Return whether a label or annotation is meant for future machines, or is judged by `find_controller_doubts`."""
-    if path[0] != "spec":
-        return False
-    requests_remediation = resource.is_pool and str(path[-1]).endswith("/remediate-machine")
-    return _is_template(resource) or requests_remediation
-
-
 def _is_safe_to_remove(resource: Object) -> bool:
     """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
-    return _is_template(resource) or resource.is_kind(MACHINE_HEALTH_CHECK) or resource.kind == "MachineDrainRule"
+    return is_template(resource) or resource.is_kind(MACHINE_HEALTH_CHECK) or resource.kind == "MachineDrainRule"

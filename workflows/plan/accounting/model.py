@@ -1,6 +1,6 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
-`plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is a `ObjectDiff`.
+`plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is an `ObjectDiff`.
 Rendering is not always complete: a variable may come from a Secret, for example. An object can then change in the
 cluster although its rendered manifest stays the same, and a `BlindSpot` says why.
 
@@ -129,7 +129,7 @@ class Doubt:
     changed_files: Paths
     """The changed files that may be the cause. They get the status `UNREAD`."""
     affected_object: Object | None = None
-    """The object that may differ, if `name` is the cause."""
+    """The object that may differ, if `subject_name` is the cause."""
     cluster_key: changes.ClusterKey = changes.ANY_CLUSTER
     is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""

@@ -28,9 +28,8 @@ def find_workload_targets(tree: Tree, workload: AppliedObject) -> Iterator[Appli
         elif target.kind == "ExtensionConfig":
             service = target.root.at("spec", "clientConfig", "service")
             # The Service is often installed from elsewhere, so its selector cannot be relied on.
-            if service and may_be_same_namespace(
-                service.text("namespace"), item.namespace or applier.default_namespace
-            ):
+            namespace = item.namespace or applier.default_namespace
+            if service and may_be_same_namespace(service.text("namespace"), namespace):
                 yield owner, target
 
 
