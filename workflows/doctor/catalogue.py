@@ -22,13 +22,20 @@ from guards.shared.resources import (
 )
 from workflows import template
 from workflows.doctor.checks import (
+    applied_template,
     argo,
+    argo_cd,
     argo_defaults,
+    argo_instance,
     around,
     connection,
+    context,
     credentials,
     exempt,
+    feature_gates,
     gate,
+    gate_leftovers,
+    gate_overrides,
     health,
     hooks,
     image,
@@ -36,6 +43,7 @@ from workflows.doctor.checks import (
     pod_security,
     programs,
     protection,
+    protection_prerequisites,
     provider_gaps,
     providers,
     referenced,
@@ -93,10 +101,10 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
     except SiteError as error:
         yield failure_row(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
     else:
-        yield from installed.check_template(facts, exported)
+        yield from applied_template.check_template(facts, exported)
 
     config_maps = [*settings.semaphore_manifests(facts.site), *settings.config_maps(facts.site)]
-    yield from installed.check_config_maps(facts, config_maps)
+    yield from applied_template.check_config_maps(facts, config_maps)
     yield from referenced.check_templates(facts)
 
 
@@ -118,7 +126,7 @@ CHECKS = (
         name="context",
         requirement="every program uses the context that kubectl uses",
         inspect_command="kubectl config get-contexts",
-        evaluate=around.check_context,
+        evaluate=context.check_context,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -154,7 +162,7 @@ CHECKS = (
             "with `storage`, InPlaceUpdates is a warning"
         ),
         inspect_command=_LIST_DEPLOYMENTS,
-        evaluate=programs.check_feature_gates,
+        evaluate=feature_gates.check_feature_gates,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -178,7 +186,7 @@ CHECKS = (
         name="argo-instance",
         requirement="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
         inspect_command=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
-        evaluate=argo.check_instance_labels,
+        evaluate=argo_instance.check_instance_labels,
     ),
     DoctorCheck(
         name="argo-defaults",
@@ -189,7 +197,9 @@ CHECKS = (
     ),
     DoctorCheck(
         name="pod-security",
-        requirement="Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
+        requirement=(
+            "Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it"
+        ),
         inspect_command=f"kubectl get namespaces -L {pod_security.LABEL_PREFIX}/enforce",
         evaluate=pod_security.check_pod_security,
         is_prerequisite=True,
@@ -205,7 +215,7 @@ CHECKS = (
         name="health-override",
         requirement="Argo CD does not wait for MachineDeployments",
         inspect_command=f"kubectl get configmaps -A --field-selector metadata.name={ARGO_CD_CONFIG_MAP}",
-        evaluate=around.check_health_override,
+        evaluate=argo_cd.check_health_override,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -251,20 +261,20 @@ CHECKS = (
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=protection.check_protection,
-        evaluate_prerequisite=protection.check_prerequisites,
+        evaluate_prerequisite=protection_prerequisites.check_prerequisites,
         may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="gate-overrides",
         requirement="enforce mode: no override is open",
         inspect_command=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
-        evaluate=gate.for_enforced_clusters(gate.check_overrides),
+        evaluate=gate.for_enforced_clusters(gate_overrides.check_overrides),
     ),
     DoctorCheck(
         name="gate-leftovers",
         requirement="a cluster in watch mode has no binding",
         inspect_command="kubectl get validatingadmissionpolicybindings",
-        evaluate=gate.check_leftover_bindings,
+        evaluate=gate_leftovers.check_leftover_bindings,
         is_prerequisite=True,
     ),
     DoctorCheck(

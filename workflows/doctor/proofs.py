@@ -5,9 +5,7 @@ the RolloutPermit that it always rejects. If the API server accepts the probe, t
 """
 
 from guards.core.permits import Gate
-from guards.kube.access import (
-    ROLLOUT_PERMIT,
-)
+from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
 from guards.kube.errors import Invalid
 from guards.kube.permits import with_status
@@ -20,16 +18,16 @@ from workflows.manifests.admission import protection_cel
 def prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
     """Test the gate's admission policy, and then whether it enforces the expiry of permits.
 
-    If it is in effect but permits do not expire, the proof is LIVE and its `reason` says why they do not.
+    If it is in effect but permits do not expire, the result is LIVE and its `failure_reason` says why they do not.
     """
-    proof = check_policy(client, namespace, name)
-    if proof.state is not Liveness.LIVE:
-        return proof
+    result = check_policy(client, namespace, name)
+    if result.state is not Liveness.LIVE:
+        return result
 
-    expiry_proof = check_policy(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
-    return (
-        PolicyTestResult(Liveness.LIVE, expiry_proof.failure_reason) if expiry_proof.state is Liveness.DOWN else proof
-    )
+    expiry_result = check_policy(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
+    if expiry_result.state is Liveness.DOWN:
+        return PolicyTestResult(Liveness.LIVE, expiry_result.failure_reason)
+    return result
 
 
 def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:

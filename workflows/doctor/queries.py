@@ -1,61 +1,22 @@
-"""The requests that `doctor` sends to the management cluster. No I/O.
-
-`collect` sends them in this order, because some depend on earlier responses:
-
-1. It reads the Clusters, which name the kinds of their control planes.
-2. It sends `list_requests` and `control_plane_requests`.
-3. It reads single objects: `object_keys`, and the `controller_config_maps` that the listed Deployments name.
-"""
+"""The discovery and list requests that `doctor` sends to the management cluster. No I/O."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from guards.kube.access import (
-    CLUSTER,
-    LEASE,
-    MACHINE,
-    MACHINE_DEPLOYMENT,
-    MACHINE_HEALTH_CHECK,
-    MACHINE_SET,
-    ROLLOUT_PERMIT,
-    WORKFLOW,
-    WORKFLOW_TEMPLATE_KIND,
-    Kind,
-)
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, MACHINE_SET, WORKFLOW, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from guards.storage.volumes import NODE
-from workflows.doctor.controllers import CONTROLLER_IMAGE, config_map_of
-from workflows.doctor.expected import expected_namespaces, referenced_templates, required_accounts, trigger_objects
-from workflows.doctor.kinds import (
-    ALL_NAMESPACES,
-    BINDING,
-    CONFIG_MAP,
-    CRD,
-    CRON_WORKFLOW,
-    DEPLOYMENT,
-    EVENT_BUS,
-    EVENT_SOURCE,
-    NAMESPACE,
-    POD,
-    POLICY,
-    SECRET,
-    SERVICE_ACCOUNT,
-    ObjectKey,
-)
-from workflows.holding.deployments import find_container
-from workflows.manifests import backstop, rbac, settings
-from workflows.manifests.admission import crd, objects, protection
-from workflows.manifests.metadata import BACKSTOP_NAME
+from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, EVENT_SOURCE, POD
+from workflows.manifests import settings
 from workflows.site import Cluster, Site, strict
 
 
 class ListRequest(NamedTuple):
-    """A request for all objects of one kind in a namespace. `labels` is an optional label selector."""
+    """A request for all objects of one kind in a namespace."""
 
     kind: Kind
     namespace: str
@@ -128,88 +89,3 @@ def control_plane_requests(site: Site, live_clusters: Iterable[Object | KubeErro
             for adapter in registry.adapters_for_kind(live_kind):
                 requests.add(ListRequest(adapter.kind, cluster.namespace))
     return requests
-
-
-def object_keys(site: Site) -> Iterator[ObjectKey]:
-    """Yield each object that `doctor` reads by its name."""
-    for namespace in expected_namespaces(site):
-        yield ObjectKey(NAMESPACE, ALL_NAMESPACES, namespace)
-
-    for account in required_accounts(site):
-        yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
-    for cluster in site.enforced:
-        if provider_account := site.service_account_of(cluster):
-            namespace, _, name = provider_account.partition("/")
-            yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
-    for cluster in site.clusters:
-        yield ObjectKey(LEASE, cluster.namespace, lease_name(cluster.name))
-    if site.enforced and site.preconditions.workloads:
-        yield ObjectKey(CRD, ALL_NAMESPACES, crd.NAME)  # the CRD must be new enough for that precondition
-
-    yield from _gate_objects(site)
-    yield from _run_objects(site)
-    for secret_name in _secret_names(site):
-        if secret_name:  # an optional Secret may not be configured
-            yield ObjectKey(SECRET, site.argo.namespace, secret_name)
-    for pull_secret in site.pod_template.image_pull_secrets:
-        yield ObjectKey(SECRET, site.argo.namespace, pull_secret.name)
-
-
-def _gate_objects(site: Site) -> Iterator[ObjectKey]:
-    """Yield the admission policies, bindings, RolloutPermits and Clusters that the gate and `protect` depend on."""
-    # A cluster that is no longer in enforce mode may have bindings left over.
-    for cluster in site.clusters:
-        yield ObjectKey(BINDING, ALL_NAMESPACES, binding_name(cluster.namespace, cluster.name))
-    for cluster in site.clusters:
-        if not site.enforces(cluster):
-            yield ObjectKey(BINDING, ALL_NAMESPACES, protection.binding_name(cluster.namespace, cluster.name))
-    for namespace in site.namespaces:
-        for manifest in objects.build_protection_objects(site, namespace):
-            kind = POLICY if manifest["kind"] == POLICY.name else BINDING
-            yield ObjectKey(kind, ALL_NAMESPACES, manifest["metadata"]["name"])
-
-    yield from {ObjectKey(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace)) for cluster in site.enforced}
-    for cluster in site.enforced:
-        yield ObjectKey(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
-    for cluster in site.clusters:
-        if site.is_strict(cluster):
-            yield ObjectKey(CLUSTER, cluster.namespace, cluster.name)
-
-
-def _run_objects(site: Site) -> Iterator[ObjectKey]:
-    """Yield the templates and triggers of runs."""
-    runs_namespace = site.argo.namespace
-    yield ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
-    for template in referenced_templates(site):
-        yield template.owner
-
-    if site.events.enabled:
-        yield ObjectKey(EVENT_BUS, site.trigger_namespace, site.events.event_bus.name)
-        for kind, name in trigger_objects(site):
-            yield ObjectKey(kind, site.trigger_namespace, name)
-    yield ObjectKey(CRON_WORKFLOW, runs_namespace, BACKSTOP_NAME)
-
-
-def _secret_names(site: Site) -> Iterator[str | None]:
-    """Yield the names of the Secrets with the runs' credentials and notification URLs."""
-    kubeconfigs: set[str] = set()
-    for cluster in site.clusters:
-        kubeconfigs.update(backstop.kubeconfig_secret_names(site, cluster))
-
-    yield from backstop.talos_secret_names(site)
-    yield from kubeconfigs
-    yield from site.notify_secrets
-    yield site.backstop_ping
-
-
-def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[ObjectKey]:
-    """Yield each Argo workflow controller's ConfigMap.
-
-    A controller is skipped if its Deployment is unreadable or malformed. A `doctor` check reports that later.
-    """
-    if isinstance(deployments, KubeError):
-        return
-    for deployment in deployments:
-        with suppress(Malformed):
-            if find_container(deployment, CONTROLLER_IMAGE):
-                yield ObjectKey(CONFIG_MAP, *config_map_of(deployment))

@@ -78,9 +78,9 @@ def _wrap(text: str, width: int) -> list[str]:
     return wrap(safe_text, columns, break_long_words=False, break_on_hyphens=False)
 
 
-def checks_with_severity(results: CheckResults, mark: Severity) -> list[str]:
-    """Return the names of the checks that have a row with this mark."""
-    return list(dict.fromkeys(check.name for check, row in results if row.severity is mark))
+def checks_with_severity(results: CheckResults, severity: Severity) -> list[str]:
+    """Return the names of the checks that have a row with this severity."""
+    return list(dict.fromkeys(check.name for check, row in results if row.severity is severity))
 
 
 def format_summary(results: list[tuple[DoctorCheck, ResultRow]]) -> str:

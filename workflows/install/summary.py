@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from guards.kube.errors import KubeError
 from workflows.doctor.checks.gate import check_namespace_label
-from workflows.doctor.checks.provider_gaps import find_control_plane_gap
+from workflows.doctor.control_plane_gap import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.site import Cluster
 

@@ -1,4 +1,4 @@
-"""Check that the admission gate is in effect, that no override is open, and that no binding is left over.
+"""Check that the admission gate is in effect for each cluster in enforce mode.
 
 The gate has three parts: an admission policy for each namespace, and a binding and a RolloutPermit for each Cluster.
 Their existence does not prove that it works, so `doctor` also sends a probe: a dry-run write that the policy must
@@ -7,43 +7,26 @@ reject.
 
 from collections.abc import Callable, Iterator
 
-from guards.core.permits import Override
 from guards.flags import BadInput
-from guards.kube.access import (
-    MACHINE,
-    MACHINE_SET,
-    ROLLOUT_PERMIT,
-    WORKFLOW_TEMPLATE_KIND,
-)
+from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import read_installed_parameters
 from guards.kube.errors import KubeError, NotServed
-from guards.kube.fields import describe_object, get_int, get_label, get_str
-from guards.kube.permits import parse_gate
+from guards.kube.fields import describe_object, get_label
 from guards.kube.ports import Object
-from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import (
-    GATE_DISABLED,
-    GATE_LABEL,
-    WORKFLOW_TEMPLATE,
-    binding_name,
-    permit_name,
-    policy_name,
-)
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
 from workflows.doctor.checks.exempt import check_policy_exemptions
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.checks.provider_gaps import find_control_plane_gap
+from workflows.doctor.control_plane_gap import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.evidence import GateGap
 from workflows.live.policy_liveness import Liveness
-from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
 from workflows.submission.workflow import APPLY_COMMAND
 
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
-_SINGLE_USE_OVERRIDE_KINDS = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}
 
 ClusterCheck = Callable[[DoctorFacts, Cluster], Iterator[ResultRow]]
 
@@ -146,63 +129,3 @@ def _permit_install_command(facts: DoctorFacts, cluster: Cluster) -> str:
         return "" if _get_permit(facts, cluster) else APPLY_MANAGEMENT_OVERLAY
     except NotServed:
         return _APPLY_CRD
-
-
-def check_leftover_bindings(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that no cluster in watch mode has a leftover admission policy binding.
-
-    The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
-    """
-    cluster_by_binding = {}
-    for cluster in facts.site.clusters:
-        if not facts.site.enforces(cluster):
-            cluster_by_binding[binding_name(cluster.namespace, cluster.name)] = cluster
-            cluster_by_binding[protection.binding_name(cluster.namespace, cluster.name)] = cluster
-    try:
-        leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, ALL_NAMESPACES, name)]
-    except NotServed:
-        leftover_bindings = []  # this Kubernetes is too old to have bindings
-
-    for name in leftover_bindings:
-        cluster = cluster_by_binding[name]
-        subject = _qualified_name(cluster)
-        message = f"{subject} is in watch mode but still has a binding; deleting it releases all held pools"
-        yield failure_row(message, f"kubectl delete {BINDING.name.lower()} {name}")
-    if not leftover_bindings:
-        yield good("no watch-mode cluster has a binding")
-
-
-def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Fail for each override from `gate open` that can still admit a removal."""
-    close = cli_hint("gate close", cluster.name, cluster.namespace)
-    rows = []
-    permit = _get_permit(facts, cluster) or {}
-    for override in parse_gate(permit).overrides:
-        if _is_in_effect(facts, cluster, override):
-            message = f"{override.kind} {override.name} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
-            rows.append(failure_row(message, close))
-    yield from rows
-    if not rows:
-        yield good(f"{_qualified_name(cluster)}: none is open")
-
-
-def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> bool:
-    """Return whether an operator's override of the gate is still in effect.
-
-    An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
-    MachineSet's generation differs from the one recorded in the override. Any override ends at its expiry.
-    """
-    if override.expires_at and override.expires_at <= facts.now:
-        return False
-
-    kind = _SINGLE_USE_OVERRIDE_KINDS.get(override.kind)
-    if kind is None:
-        return True  # an override of a whole pool or Cluster is not used up by a removal
-    for target in facts.list_objects(kind, cluster.namespace):
-        if get_str(target, "metadata", "name") != override.name:
-            continue
-        if get_str(target, "metadata", "deletionTimestamp"):
-            continue
-        generation = get_int(target, "metadata", "generation")
-        return override.generation is None or override.generation == generation
-    return False
