@@ -15,7 +15,7 @@ from workflows.plan.commit import PoolChange
 from workflows.verify.edits.compared_fields import pool_version
 from workflows.verify.edits.consequences import Effect, short_field_name
 from workflows.verify.objects import Object
-from workflows.verify.rules import changes, pool_manifest
+from workflows.verify.rules import changes, immutable_templates, pool_manifest
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.rules.references import resolve_references
@@ -102,7 +102,7 @@ def _replacement_reasons(after: Tree, before: Tree, pair: ObjectChange) -> Itera
         if consequence.effect is Effect.REPLACES:
             yield consequence.description
     for new, old in find_renamed_templates(after, before, pair):
-        for path in changes.find_template_edits(new, old):
+        for path in immutable_templates.find_template_edits(new, old):
             yield f"{new.kind} {short_field_name(path)}"
 
 

@@ -28,7 +28,7 @@ from workflows.plan.templates import MissingTemplate
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.judge import CHANGE_RULES, check_build_errors
-from workflows.verify.rules import appliers, gate, groups, pruned, uncovered
+from workflows.verify.rules import gate, groups, pruned, uncovered, unlisted
 from workflows.verify.tree import Tree
 
 ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
@@ -84,7 +84,7 @@ def _tree_candidates(accounting: ChangeTracer, rollouts: ChangesByCluster) -> It
     yield from classify_build_problems(accounting, after, before, _rolling_appliers(after, rollouts))
 
     changed_objects = {str(difference.latest_object) for difference in accounting.differences}
-    for finding in appliers.check_unlisted_manifests(after):
+    for finding in unlisted.check_unlisted_manifests(after):
         if finding.subject in changed_objects:
             yield CandidateFinding(finding, is_relevant=True)
     for finding in groups.check_spelling(after):

@@ -28,7 +28,8 @@ from workflows.verify.edits.stored import comparable_spec
 from workflows.verify.edits.values import FieldPath, find_differences, value_at
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.objects import Object, may_be_same_namespace
-from workflows.verify.rules.changes import find_template_edits, is_immutable, pair_with_base_objects
+from workflows.verify.rules.changes import pair_with_base_objects
+from workflows.verify.rules.immutable_templates import find_template_edits, is_immutable
 from workflows.verify.rules.references import (
     TEMPLATE_SPEC_PATH,
     TemplateReference,

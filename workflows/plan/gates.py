@@ -14,7 +14,7 @@ from workflows.plan.accounting.accounts import ChangeTracer
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import ANY_CLUSTER, ClusterKey
 from workflows.verify.objects import Object
-from workflows.verify.rules.gate import bound_permit_name, explain_inactive_binding
+from workflows.verify.rules.gate_evidence import bound_permit_name, explain_inactive_binding
 from workflows.verify.tree import Tree
 
 RULE = "gate"

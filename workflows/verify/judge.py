@@ -27,9 +27,9 @@ from workflows.verify.generated import redirect_to_config_file
 from workflows.verify.git import CommitUnavailable, Repository
 from workflows.verify.loading import load_tree
 from workflows.verify.rules import (
+    applied_twice,
     appliers,
     argo,
-    changes,
     config_file,
     dangling_references,
     fixed,
@@ -39,6 +39,7 @@ from workflows.verify.rules import (
     health_checks,
     host_templates,
     hosts,
+    immutable_templates,
     parallel,
     plaintext,
     pools,
@@ -49,6 +50,7 @@ from workflows.verify.rules import (
     successors,
     teardown,
     uncovered,
+    unlisted,
     version_steps,
     waves,
 )
@@ -98,7 +100,7 @@ OBJECT_RULES: tuple[Rule, ...] = (
     secrets.check_decryption,
     appliers.check_forced_namespaces,
     appliers.check_cluster_classes,
-    appliers.check_applied_twice,
+    applied_twice.check_applied_twice,
     appliers.check_git_ignored_files,
     groups.check_spelling,
     check_build_errors,
@@ -107,12 +109,12 @@ OBJECT_RULES: tuple[Rule, ...] = (
 FILE_RULES: tuple[Rule, ...] = (
     plaintext.check_plaintext_secrets,
     appliers.check_external_sources,
-    appliers.check_unlisted_manifests,
+    unlisted.check_unlisted_manifests,
     uncovered.check_cluster_names,
 )
 """The rules that check each file as it is written, whether or not anything applies it."""
 CHANGE_RULES = (
-    changes.check_template_edits,
+    immutable_templates.check_template_edits,
     fixed.check_immutable_fields,
     rejected.check_admission,
     rejected.check_endless_rollout,

@@ -15,7 +15,7 @@ from workflows.verify.edits.effect import find_resume_effects
 from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import pair_with_base_objects
-from workflows.verify.rules.groups import check_moved_fields
+from workflows.verify.rules.moved_fields import check_moved_fields
 from workflows.verify.rules.rejected import report_admission_violation
 from workflows.verify.tree import ObjectChange, Tree
 

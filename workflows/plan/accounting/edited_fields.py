@@ -15,7 +15,7 @@ from workflows.plan.accounting.model import ObjectDiff, namespace_of
 from workflows.verify.edits.schema import get_spec_schema, has_field
 from workflows.verify.edits.values import FieldPath, format_field_path, has_placeholder
 from workflows.verify.objects import CLUSTER_CLASS, Object
-from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
+from workflows.verify.rules.immutable_templates import find_forbidden_edits, find_template_edits
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import resolve_references
 from workflows.verify.tree import Tree

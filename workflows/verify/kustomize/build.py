@@ -55,7 +55,7 @@ class Build:
     build_command: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _merged_ids: set[int] = field(default_factory=set, compare=False)
-    """The `id()` of each generator, namespace move and problem that `merge_details` has taken over."""
+    """The `id()` of each generator, namespace override and finding that `merge_details` has taken over."""
 
     def merge_details(self, other: "Build") -> None:
         """Merge another build's problems, files and other details, but not its objects, into this build.

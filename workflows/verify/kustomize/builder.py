@@ -3,7 +3,6 @@
 Only custom resources are modelled, since the rules check nothing else. An unsupported feature produces a finding and is
 never ignored.
 
-`KustomizeBuilder.build` calls `build_without_fallback`, which creates an empty `Build` and hands it to `_apply_kustomization`.
 The private methods all modify the `build` that they are given: they add or transform its objects, note the files that
 they read, and record errors in it instead of raising them. One pass can therefore report several errors.
 
@@ -15,7 +14,7 @@ A kustomization can be extended in three ways:
   writes into the kustomization before the build, such as `patches`.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -24,9 +23,9 @@ from workflows.verify.findings import Severity
 from workflows.verify.kustomize import fallback, generators, limits, transforms
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.kustomize.merge import KustomizeError
-from workflows.verify.kustomize.patches import apply_patch
 from workflows.verify.kustomize.private_copy import KustomizationCopy
 from workflows.verify.kustomize.reader import KustomizationReader, folder_contains
+from workflows.verify.kustomize.transform_stage import transform_build, try_transform
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import YamlNode
@@ -89,7 +88,7 @@ class KustomizeBuilder:
         if kustomization is not None:
             self._apply_kustomization(folder, _with_overlay(kustomization, overlay or {}), build)
             # JSON patches may have produced duplicate names.
-            self._try_transform(build, kustomization, transforms.require_unique)
+            try_transform(build, kustomization, transforms.require_unique)
         self._in_progress.pop()
 
         if is_cacheable:
@@ -102,7 +101,7 @@ class KustomizeBuilder:
         Return the result as a new Build.
         """
         transformed = replace(build, objects=list(build.objects), findings=list(build.findings))
-        self._transform(build.folder, kustomization, transformed)
+        transform_build(self._reader, build.folder, kustomization, transformed)
         return transformed
 
     def _apply_kustomization(self, folder: str, kustomization: YamlNode, build: Build) -> None:
@@ -119,7 +118,7 @@ class KustomizeBuilder:
 
         self._check_files(folder, kustomization, build)
         limits.report_unsupported_features(self.document_cache, folder, kustomization, build)
-        self._transform(folder, kustomization, build)
+        transform_build(self._reader, folder, kustomization, build)
 
     def _add_resources(self, folder: str, kustomization: YamlNode, build: Build) -> None:
         """Add the objects of `resources` and `bases`, and record an error for each entry that repeats an object."""
@@ -217,9 +216,10 @@ class KustomizeBuilder:
         if path is None:
             return
 
-        documents = (
-            self.document_cache.parse_inline(entry) if entry.is_block else self.document_cache.read_documents(path)
-        )
+        if entry.is_block:
+            documents: list[YamlNode] | None = self.document_cache.parse_inline(entry)
+        else:
+            documents = self.document_cache.read_documents(path)
         if documents is None:  # a folder, whose build yields the generators
             configs = self._build_base(path, entry, build)
         else:
@@ -242,64 +242,6 @@ class KustomizeBuilder:
             self._reader.require_file(folder, str(entry.value), entry, build)
         if path := kustomization.at("openapi", "path"):
             self._reader.require_file(folder, str(path.value), path, build)
-
-    def _transform(self, folder: str, kustomization: YamlNode, build: Build) -> None:
-        """Apply the kustomization's patches, metadata and replica counts, in the order in which kustomize does."""
-        for entry in kustomization.items("patchesStrategicMerge"):
-            self._apply_patch(folder, entry, build, stringify=True)
-        for entry in kustomization.items("patches"):
-            self._apply_patch(folder, entry, build)
-        self._set_metadata(kustomization, build)
-        for entry in kustomization.items("patchesJson6902"):
-            if not entry.text("target", "name"):
-                build.add_error(entry.place, "patchesJson6902 has a target without a name, must have one")
-            self._apply_patch(folder, entry, build)
-
-        if "replicas" in limits.find_customized_keys(self.document_cache, folder, kustomization, build):
-            return  # a `configurations` file lets `replicas` scale any kind, which is reported as unsupported
-        for replica in kustomization.items("replicas"):
-            self._try_transform(build, replica, partial(transforms.set_replicas, replica=replica))
-
-    def _set_metadata(self, kustomization: YamlNode, build: Build) -> None:
-        namespace = kustomization.at("namespace")
-        if namespace and namespace.value:
-            self._try_transform(build, namespace, lambda items: self._set_namespace(build, items, namespace))
-
-        prefix = kustomization.text("namePrefix")
-        suffix = kustomization.text("nameSuffix")
-        if prefix or suffix:
-            build.objects = [transforms.add_name_affixes(item, prefix, suffix) for item in build.objects]
-
-        build.objects = [transforms.add_labels(item, kustomization) for item in build.objects]
-        annotations = kustomization.entries("commonAnnotations")
-        build.objects = [transforms.add_metadata_entries(item, "annotations", annotations) for item in build.objects]
-
-    def _set_namespace(self, build: Build, items: list[Object], namespace: YamlNode) -> list[Object]:
-        objects, moves = transforms.set_namespace(items, namespace)
-        build.namespace_overrides += moves
-        return objects
-
-    def _try_transform(self, build: Build, node: YamlNode, change: Callable[[list[Object]], list[Object]]) -> None:
-        """Apply `change` to the build's objects. If it fails, keep them and record an error at `node`."""
-        try:
-            build.objects = change(build.objects)
-        except KustomizeError as error:
-            build.add_kustomize_error(node.place, error)
-
-    def _apply_patch(self, folder: str, entry: YamlNode, build: Build, *, stringify: bool = False) -> None:
-        """Apply one patch entry. With `stringify`, its labels and annotations become strings even without a target."""
-        target = entry.at("target")
-        options = entry.at("options")
-        documents = self._reader.read_patch(folder, entry, build)
-        merge_patches = [document for document in documents if isinstance(document.value, dict)]
-        if target is not None and len(merge_patches) > 1:
-            build.add_error(entry.place, "has a target and several merge patches, must have one")
-
-        for patch in documents:
-            try:
-                build.objects = apply_patch(build.objects, target, patch, options, stringify=stringify)
-            except KustomizeError as error:
-                build.add_kustomize_error(patch.place, error, "the patch does not fit: ")
 
 
 def _with_overlay(kustomization: YamlNode, overlay: Overlay) -> YamlNode:

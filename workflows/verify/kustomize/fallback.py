@@ -1,6 +1,6 @@
-"""Let the real kustomize build what `Builder` cannot, and give its objects the locations that `Builder` found.
+"""Let the real kustomize build what `KustomizeBuilder` cannot, and restore the source locations of its objects.
 
-`Builder` is our reimplementation of kustomize. It knows the file and line of each value, but lacks features such as
+`KustomizeBuilder` reimplements kustomize. It knows the file and line of each value, but lacks features such as
 `replacements`. The real program has every feature but reports no locations, so the two results are combined.
 """
 
@@ -26,15 +26,15 @@ def rebuild_with_kustomize(
 
     `command` runs kustomize on the files in `private_copy`. It is empty if no program is installed.
     """
-    errors = [problem for problem in build.findings if problem.severity is Severity.ERROR]
+    errors = [finding for finding in build.findings if finding.severity is Severity.ERROR]
     if not errors:
         return build
 
     try:
         folder = private_copy.add_kustomization(build.folder, kustomization)
         if not command:
-            problems = [_with_hint(problem, INSTALL_HINT) for problem in build.findings]
-            return replace(build, findings=problems)
+            findings = [_with_hint(finding, INSTALL_HINT) for finding in build.findings]
+            return replace(build, findings=findings)
         output = program.run_build(command, private_copy.text_by_path, folder)
         documents = list(parse_documents(output, "the output of kustomize"))
     except (CopyError, program.BuildFailed, InvalidYaml) as error:
@@ -44,27 +44,27 @@ def rebuild_with_kustomize(
     for document in documents:
         kustomize_objects += objects_in(document)
     objects = restore_locations(kustomize_objects, build.objects, errors[0].place)
-    warnings = [problem for problem in build.findings if problem.severity is not Severity.ERROR]
-    files = build.file_paths | private_copy.source_paths
-    return replace(build, objects=objects, findings=warnings, file_paths=files, is_from_kustomize_binary=True)
+    warnings = [finding for finding in build.findings if finding.severity is not Severity.ERROR]
+    file_paths = build.file_paths | private_copy.source_paths
+    return replace(build, objects=objects, findings=warnings, file_paths=file_paths, is_from_kustomize_binary=True)
 
 
 def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
-    problems = [_with_hint(problem, hint) if problem.rule == "unread" else problem for problem in build.findings]
-    return replace(build, findings=problems)
+    findings = [_with_hint(finding, hint) if finding.rule == "unread" else finding for finding in build.findings]
+    return replace(build, findings=findings)
 
 
-def _with_hint(problem: VerifyFinding, text: str) -> VerifyFinding:
+def _with_hint(finding: VerifyFinding, text: str) -> VerifyFinding:
     """Append the hint to an error. Return a warning as it is."""
-    if problem.severity is not Severity.ERROR:
-        return problem
-    return replace(problem, description=f"{problem.description}; {text}")
+    if finding.severity is not Severity.ERROR:
+        return finding
+    return replace(finding, description=f"{finding.description}; {text}")
 
 
 def restore_locations(
     kustomize_objects: list[Object], builder_objects: list[Object], error_place: SourceLocation
 ) -> list[Object]:
-    """Return kustomize's objects with the files and lines of their counterparts from `Builder`.
+    """Return kustomize's objects with the files and lines of their counterparts from `KustomizeBuilder`.
 
     A value that differs is located at `error_place`. Objects that kustomize names differently are paired by their order
     within their kind.

@@ -3,14 +3,13 @@
 No path of the tree reaches kustomize. Each kustomization is written anew from the keys listed here, and each file that
 it names is copied beside it under a generated name. So it cannot name a URL, a plugin or a file outside the copy.
 
-The copy is for the fallback of `Builder`, this project's own implementation of `kustomize build`. For example:
+The copy is built when `KustomizeBuilder` cannot build the original. For example:
 
     prod/kustomization.yaml  resources: [../base]    ->  k0/kustomization.yaml  resources: [../k1]
     base/kustomization.yaml  resources: [pool.yaml]  ->  k1/kustomization.yaml  resources: [f0]
     base/pool.yaml                                   ->  k1/f0
 
-`KustomizationCopy.add_kustomization` is the entry point. It runs a `_KustomizationRewriter`, which calls it again for each
-base. The copy is only collected in memory here.
+`KustomizationCopy.add_kustomization` is the entry point. The copy is only collected in memory here.
 """
 
 import json
@@ -93,7 +92,7 @@ class KustomizationCopy:
 
         fields: dict[str, Any] = {"resources": [], **rewritten}
         if not self._in_progress:
-            # The outermost kustomization keeps the objects in input order, so that they can be paired with `Builder`'s.
+            # The outermost kustomization keeps the objects in input order, which `restore_locations` relies on.
             fields["sortOptions"] = {"order": "fifo"}
         self.add_file(f"{name}/kustomization.yaml", _to_json(fields))
         return name
@@ -110,7 +109,7 @@ class _KustomizationRewriter:
 
     def __init__(self, copy: KustomizationCopy, folder: str, name: str) -> None:
         self._copy = copy
-        self._sources = copy.document_cache
+        self._document_cache = copy.document_cache
         self._folder = folder
         self._name = name
 
@@ -159,12 +158,12 @@ class _KustomizationRewriter:
         ]
 
     def _copy_resources(self, entries: YamlNode) -> list[str]:
-        """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
+        """Copy the local resources and return their new paths. Remote ones are left to the builder to report."""
         return [self._copy_resource(entry) for entry in entries.items() if not is_remote(entry.text())]
 
     def _copy_resource(self, entry: YamlNode) -> str:
         path = self._resolve_path(entry)
-        if self._sources.read_kustomizations(path):
+        if self._document_cache.read_kustomizations(path):
             return f"../{self._copy.add_kustomization(path)}"
         return self._copy_file(entry)
 
@@ -186,7 +185,7 @@ class _KustomizationRewriter:
     def _copy_transformer_entry(self, entry: YamlNode) -> str:
         """Copy the transformer configurations of one `transformers` entry, and return the new file's name."""
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
-        documents, broken = self._sources.try_parse_inline(YamlNode(text, entry.place))
+        documents, broken = self._document_cache.try_parse_inline(YamlNode(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]
         if broken or not all(per_document):
             raise CopyError(f"the transformer at {_format_location(entry)} is invalid")
@@ -232,15 +231,16 @@ class _KustomizationRewriter:
         return os.path.normpath(f"{self._folder}/{text}")
 
     def _read_if_allowed(self, path: str) -> str:
-        if self._copy.has_load_restrictions and not folder_contains(
-            os.path.realpath(self._folder), os.path.realpath(path)
-        ):
+        if self._copy.has_load_restrictions and not self._is_in_folder(path):
             raise CopyError(f"{path} is not in or below {self._folder}")
         return self._read_text(path)
 
+    def _is_in_folder(self, path: str) -> bool:
+        return folder_contains(os.path.realpath(self._folder), os.path.realpath(path))
+
     def _read_text(self, path: str) -> str:
         try:
-            text = self._sources.file_reader.read_text(path)
+            text = self._document_cache.file_reader.read_text(path)
         except UnreadableFile as error:
             raise CopyError(f"{path} cannot be read ({error})") from error
         if text is None:

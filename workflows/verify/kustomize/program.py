@@ -10,7 +10,7 @@ from pathlib import Path
 from workflows.verify.files import is_within
 
 OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"
-"""The environment variable that, if `off`, leaves every build to `Builder`."""
+"""The environment variable that, if `off`, leaves every build to `KustomizeBuilder`."""
 PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}
 """The subcommand of each program, in order of preference."""
 _INVALID_KUBECONFIG = "["

@@ -1,6 +1,6 @@
 """kustomize's transformers as pure functions on objects: set the namespace, rename, label, annotate and scale.
 
-`builder` calls them in that order for each kustomization. Patches are in `patches`.
+`transform_stage` calls them in that order for each kustomization. Patches are in `patches`.
 
 An `Object` holds its YAML in `root`, a tree of `YamlNode`s. Each node has a `place`, the file and line that it came
 from. The functions carry the places along, so that a finding can point to the line that set a value.
@@ -89,11 +89,11 @@ def _format_scalar(value: Any) -> str:
 def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceOverride]]:
     """Apply a kustomization's `namespace` field to the objects.
 
-    Return the updated objects, and a NamespaceMove for each one that had specified a different namespace. As in
+    Return the updated objects, and a NamespaceOverride for each one that had specified a different namespace. As in
     kustomize, references inside custom resources are not changed. Raises KustomizeError if two objects end up with the
     same identity.
     """
-    result, moves = [], []
+    result, overrides = [], []
     for resource in resources:
         if (resource.group, resource.kind) == ("", "Namespace"):
             result.append(resource.with_root(_with_metadata(resource, "name", namespace)))
@@ -103,8 +103,8 @@ def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Ob
             result.append(resource.with_root(_with_metadata(resource, "namespace", namespace)))
             had_other_namespace = resource.namespace not in ("", str(namespace.value))
             if had_other_namespace and resource.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
-                moves.append(NamespaceOverride(resource, namespace))
-    return require_unique(result), moves
+                overrides.append(NamespaceOverride(resource, namespace))
+    return require_unique(result), overrides
 
 
 def add_name_affixes(resource: Object, prefix: str, suffix: str) -> Object:

@@ -1,28 +1,20 @@
-"""The `verify` rules about how Argo CD and Flux apply objects.
-
-They report content that `verify` cannot read, and objects that are applied never or twice. They also report a
-kustomization whose `namespace:` overrides an object that deliberately names another namespace.
+"""Report sources that `verify` cannot read, and builds that override a namespace or need a git-ignored file.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
-
-`applier.manifest` is that Application or Flux object, and None for a folder. Each `check_*` function is an independent
-rule. An object `is_checked_kind` if `verify` has rules for its kind, as it has for pools and machine templates.
+`applier.manifest` is that Application or Flux object, and None for a folder.
 """
 
-import os
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.cli_hints import cli_hint
 from workflows.verify import shell
-from workflows.verify.appliers.model import Applier, ExternalSource
-from workflows.verify.appliers.rendering import is_applier
+from workflows.verify.appliers.model import ExternalSource
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
-from workflows.verify.objects import Object, ObjectKey, group_pairs, objects_in
+from workflows.verify.objects import group_pairs
 from workflows.verify.rules import topology
-from workflows.verify.tree import AppliedObject, Tree, folders_above, is_component
+from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode
 
 UNSUPPORTED_APPLIER_KINDS = frozenset(
@@ -41,27 +33,19 @@ TOOL_NAME = "capi-rollout"
 """The text that occurs in the name of every Kubernetes object that this tool installs, in particular its Roles."""
 
 
-class _Clash(NamedTuple):
-    """An object that two appliers send to the same cluster."""
-
-    first: Applier
-    second: Applier
-    item: Object
-
-
 def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
-    relevant_moves = []
+    relevant_overrides = []
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            for move in build.namespace_overrides:
-                if move.manifest.is_checked_kind or TOOL_NAME in move.manifest.name:
-                    relevant_moves.append(move)
+            for override in build.namespace_overrides:
+                if override.manifest.is_checked_kind or TOOL_NAME in override.manifest.name:
+                    relevant_overrides.append(override)
 
-    moves_by_place = group_pairs((move.namespace_node.place, move) for move in relevant_moves)
-    for moves in moves_by_place.values():
-        unique_names = list(dict.fromkeys(str(move.manifest) for move in moves))
-        yield _namespace_finding(moves[0].namespace_node, unique_names)
+    overrides_by_place = group_pairs((override.namespace_node.place, override) for override in relevant_overrides)
+    for overrides in overrides_by_place.values():
+        unique_names = list(dict.fromkeys(str(override.manifest) for override in overrides))
+        yield _namespace_finding(overrides[0].namespace_node, unique_names)
 
 
 def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
@@ -103,41 +87,6 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
         )
 
 
-def check_unlisted_manifests(tree: Tree) -> Iterator[VerifyFinding]:
-    """Warn about each relevant manifest that lies below a kustomization, but that no kustomization lists."""
-    orphan_paths = set()  # the paths of the pools that no Argo CD or Flux object applies
-    for applier, item in tree.applied_objects:
-        if item.is_pool and not applier.manifest:
-            orphan_paths |= {item.file_path, applier.folder}
-
-    for document in tree.documents:
-        path = document.place.path
-        if not _is_unlisted(tree, path):
-            continue
-
-        nearest_folder = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomize_folders)
-        for item in objects_in(document):
-            # An unlisted Application matters too, if it would have applied a pool that nothing else applies.
-            is_relevant = item.is_checked_kind or _would_apply_any(item, orphan_paths)
-            if is_relevant and not is_component(tree.document_cache, nearest_folder):
-                text = f"is in no kustomization, expected in `resources` of {nearest_folder}: it is never applied"
-                yield make_warning("unlisted", item, item.root.place, text)
-
-
-def _is_unlisted(tree: Tree, path: str) -> bool:
-    if path in tree.used_files:
-        return False
-    return tree.is_under_kustomization(path) and os.path.realpath(path) not in tree.used_real_paths
-
-
-def _would_apply_any(manifest: Object, paths: set[str]) -> bool:
-    """Return whether the manifest is an applier whose source folder is part of one of the paths."""
-    flux_path = manifest.root.text("spec", "path")
-    argo_cd_path = manifest.root.text("spec", "source", "path")
-    folder = (flux_path or argo_cd_path).strip("./")
-    return is_applier(manifest) and any(f"/{folder}/" in f"/{path}/" for path in paths)
-
-
 def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each build that needs a git-ignored file, because the build would fail in any other clone.
 
@@ -160,54 +109,3 @@ def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
                 text = f"needs {names}, which git ignores, must be in git: no other clone can build it"
                 command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
                 yield make_error("build", applier.display_name, place, text, next=command)
-
-
-def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
-    """Yield an error for objects that are applied twice.
-
-    Two Applications or Kustomizations would overwrite each other forever.
-    """
-    clashes_by_pair: dict[tuple[str, str], list[_Clash]] = {}
-    for (first_applier, first_copy), (applier, item) in _find_repeats(tree):
-        if first_applier is not applier:
-            pair = first_applier.identity, applier.identity
-            clashes_by_pair.setdefault(pair, []).append(_Clash(first_applier, applier, item))
-        elif first_copy is not item and applier.display_name.startswith("folder "):
-            # Only a plain folder needs this finding. In a kustomization, a duplicate is a build error.
-            place = first_copy.root.place
-            text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
-            yield make_error("twice", item, item.root.place, text)
-
-    for clashes in clashes_by_pair.values():
-        yield _clash_finding(clashes)
-
-
-def _find_repeats(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
-    """Yield (first, repeat) whenever an object is sent to a cluster that already gets it."""
-    seen: dict[tuple[str, ObjectKey], AppliedObject] = {}
-    for applier, item in tree.checked_objects:
-        if not item.is_checked_kind or applier.is_suspended:
-            continue
-        key = _destination(applier), applier.object_key(item)
-        if key in seen:
-            yield seen[key], (applier, item)
-        else:
-            seen[key] = applier, item
-
-
-def _destination(applier: Applier) -> str:
-    """Return a key for the cluster to which an Application, Kustomization or folder is applied.
-
-    Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
-    """
-    # `guessed_app_id` sets apart an Application that was guessed from a partly resolved ApplicationSet. Otherwise it is
-    # empty.
-    return applier.display_name if applier.manifest is None else applier.destination_cluster_id + applier.guessed_app_id
-
-
-def _clash_finding(clashes: list[_Clash]) -> VerifyFinding:
-    first, second, _ = clashes[0]
-    assert second.manifest is not None
-    names = join_truncated([str(clash.item) for clash in clashes])
-    text = f"applies {names}, which {first.display_name} applies too, must be applied by one of them"
-    return make_error("twice", second.manifest, second.manifest.root.place, text)

@@ -37,11 +37,9 @@ class PoolDemand(NamedTuple):
 
     def can_use_host(self, host: Object) -> bool:
         """Return whether the template's `hostSelector` matches the host. An unknown template or operator matches."""
-        selector = (
-            self.infrastructure_template.root.at(*TEMPLATE_SPEC_PATH, "hostSelector")
-            if self.infrastructure_template
-            else None
-        )
+        if not self.infrastructure_template:
+            return True
+        selector = self.infrastructure_template.root.at(*TEMPLATE_SPEC_PATH, "hostSelector")
         if selector is None:
             return True
 

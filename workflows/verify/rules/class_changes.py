@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules import topology, topology_pools
-from workflows.verify.rules.changes import find_forbidden_edits, find_template_edits
+from workflows.verify.rules.immutable_templates import find_forbidden_edits, find_template_edits
 from workflows.verify.rules.references import TemplateReference, class_template_refs
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode

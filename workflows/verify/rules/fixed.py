@@ -24,7 +24,7 @@ class ImmutableField:
     kind: Kind
     field_path: tuple[str, ...]
     api_version: str = ""
-    """The API version of `kind` in which `field` is immutable. Empty if it is immutable in all versions."""
+    """The API version of `kind` in which the field is immutable. Empty if it is immutable in all versions."""
     only_removal_is_rejected: bool = False
     """Whether the field's value may change, so that only its removal is rejected."""
 
@@ -37,7 +37,7 @@ IMMUTABLE_FIELDS = (
     ImmutableField(CLUSTER, ("spec", "topology"), only_removal_is_rejected=True),
     *(ImmutableField(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
-"""The fields that Cluster API's webhooks treat as immutable. Those with `only_removal_is_rejected` can be changed but not removed.
+"""The fields that Cluster API's webhooks treat as immutable.
 
 Source: Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission).
 """

@@ -8,7 +8,7 @@ from workflows.verify.edits.webhooks import find_admission_violations
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import Object
 from workflows.verify.rules.changes import pair_with_base_objects
-from workflows.verify.rules.groups import check_moved_fields
+from workflows.verify.rules.moved_fields import check_moved_fields
 from workflows.verify.tree import Tree
 
 
