@@ -24,7 +24,7 @@ from workflows.manifests import rbac
 from workflows.manifests.hook_needs import PodDependency, find_pod_dependencies
 from workflows.sensor import TRIGGER_NAME, trigger_object_names
 from workflows.site import Site
-from workflows.site.storage_expansion import StorageHook
+from workflows.site.storage_hooks import StorageHook
 
 
 class HookTemplate(NamedTuple):

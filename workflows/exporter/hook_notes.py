@@ -26,8 +26,10 @@ from workflows.manifests.hook_tags import tag_warnings
 from workflows.manifests.hook_values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_lacking_prepared_input
+from workflows.site.hook_code import find_hook_phases
+from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.hooks import Hook
+from workflows.site.prepared_input import pools_lacking_prepared_input
 
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
 """Matches code that may write to standard output, itself or through a program or module that it runs."""

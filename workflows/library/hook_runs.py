@@ -24,7 +24,8 @@ from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE, is_always_em
 from workflows.manifests.hooks import load_hook_template
 from workflows.manifests.metadata import Manifest
 from workflows.site import Hook, Site, SiteError
-from workflows.site.hook_levels import as_hook, merge_phase_hooks
+from workflows.site.hook_code import as_hook
+from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.model import as_site
 
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.(?P<name>[\w-]+) *\}\}")

@@ -46,9 +46,10 @@ from workflows.manifests.template_fields import (
     result_output,
 )
 from workflows.site import Site, SiteError
-from workflows.site.hook_levels import find_hook_phases, pools_lacking_prepared_input
+from workflows.site.hook_code import find_hook_phases
 from workflows.site.hooks import RESERVED_ACCOUNTS, Hook
-from workflows.site.storage_expansion import StorageHook
+from workflows.site.prepared_input import pools_lacking_prepared_input
+from workflows.site.storage_hooks import StorageHook
 
 ENCODED_VALUES_INPUT = "rollout-values"
 """The name of the Argo input parameter that carries all of a hook's input values.

@@ -16,7 +16,7 @@ from workflows.manifests.hook_source import VALUES_ENV_VAR
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.steps import OUTPUTS_FOLDER
 from workflows.site import Site
-from workflows.site.storage_expansion import StorageHook
+from workflows.site.storage_hooks import StorageHook
 
 RETRY_UNLESS_REFUSED = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
 """The Argo expression that retries a storage step after any failure except the exit code REFUSED.
@@ -36,7 +36,7 @@ def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str
     Only a step that changes the storage gets the `changer` kubeconfig. If a later step will need it, the step before
     the machine verifies it in an init container, so that a broken kubeconfig is found while the machine still exists.
     """
-    verifies_changer = phase is Phase.BEFORE_MACHINE and hook.later_changes
+    verifies_changer = phase is Phase.BEFORE_MACHINE and hook.changes_in_other_phase
     reader_and_changer = {**_READER_ONLY, "changer": storage_secret_name(hook.kind)}
     main_secrets = reader_and_changer if hook.changes else _READER_ONLY
     pod_secrets = reader_and_changer if verifies_changer else main_secrets

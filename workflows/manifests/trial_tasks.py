@@ -22,7 +22,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.manifests.trial_pods import build_trial_template, required_secret_keys
 from workflows.site import Site
 from workflows.site.hooks import Hook
-from workflows.site.storage_expansion import StorageHook
+from workflows.site.storage_hooks import StorageHook
 
 TRIAL_TIMEOUT_SECONDS = 300
 """The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""

@@ -11,7 +11,7 @@ from guards.shared.volumes import encode_volumes
 from workflows.site.canary import CanaryConfig, encode_canary
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.clusters import Cluster, iter_pool_entries
-from workflows.site.hook_levels import hooks_parameter
+from workflows.site.hook_parameter import hooks_parameter
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import cluster_storage_entries, storage_waivers
 from workflows.site.volume_levels import volume_declarations

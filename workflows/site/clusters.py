@@ -13,7 +13,6 @@ from pydantic import (
     field_validator,
     model_validator,
 )
-from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
 from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, not_infrastructure_reason
@@ -33,6 +32,7 @@ from workflows.site.forms import (
     require_unique,
 )
 from workflows.site.hooks import Hooks
+from workflows.site.incomplete_pools import incomplete_pool_errors
 from workflows.site.notification import OptionalNotification
 from workflows.site.pools import ControlPlane, Pool
 from workflows.site.preconditions import ClusterPreconditions
@@ -77,28 +77,6 @@ class Infrastructure(ConfigSection):
 def _wrap_single_mapping(value: object) -> object:
     """Accept one mapping in place of a list of mappings."""
     return [value] if isinstance(value, dict) else value
-
-
-def _incomplete_pool_errors(section: object) -> Iterator[dict[str, Any]]:
-    """Yield the missing keys of an unvalidated section: the list `workers`, or the single pool `controlPlane`."""
-    if isinstance(section, list | tuple):
-        for index, pool in enumerate(section):
-            yield from _missing_key_errors(pool, path=(index,))
-    else:
-        yield from _missing_key_errors(section, path=())
-
-
-def _missing_key_errors(pool: object, path: KeyPath) -> Iterator[dict[str, Any]]:
-    """Yield an error for each key that the pool lacks, and that `export` needs to generate its manifests."""
-    if not isinstance(pool, dict | Pool):
-        return
-    values = dict(pool)
-    for field_name in ("replicas", "version", "talos_version", "machine_template"):
-        # The config file spells a key in camel case, and a Python caller may use snake case.
-        yaml_key = to_camel(field_name)
-        value = values.get(yaml_key, values.get(field_name))
-        if value is None:
-            yield {"type": "missing", "loc": (*path, yaml_key), "input": pool}
 
 
 def _validate_protect(value: object) -> object:
@@ -231,7 +209,7 @@ class Cluster(ConfigSection):
         """
         errors: list[Any] = []
         if info.data.get("overlay"):
-            errors += _incomplete_pool_errors(value)
+            errors += incomplete_pool_errors(value)
         if not errors:
             return validate(value)
 

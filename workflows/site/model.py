@@ -32,7 +32,10 @@ from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import format_errors, read_document
 from workflows.site.enforce_only import validate_enforce_only_keys
 from workflows.site.forms import PATTERN_DESCRIPTIONS, require_unique
-from workflows.site.hook_levels import HookFiles, as_hook, hooks_parameter, merge_phase_hooks, require_valid_hooks
+from workflows.site.hook_code import HookFiles, as_hook
+from workflows.site.hook_conflicts import require_valid_hooks
+from workflows.site.hook_levels import merge_phase_hooks
+from workflows.site.hook_parameter import hooks_parameter
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.patch_source import PatchSource, PatchSources
@@ -40,7 +43,8 @@ from workflows.site.pools import Defaults, Pool
 from workflows.site.providers import require_supported_image_factory, validate_provider_keys
 from workflows.site.run_values import CONFIGURABLE_PARAMETERS
 from workflows.site.shorthand import expand_shorthands
-from workflows.site.storage_expansion import require_disjoint_storage, storage_hooks
+from workflows.site.storage_expansion import require_disjoint_storage
+from workflows.site.storage_hooks import storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
 from workflows.yamls.mistakes import format_validation_errors
 

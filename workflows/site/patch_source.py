@@ -43,7 +43,7 @@ class PatchSources:
 def read_patch(entry: YamlNode, folder: Path) -> PatchSource:
     """Read one `strategicPatches` entry.
 
-    Raises InvalidYaml or OverLimit, and for a file also OSError or UnicodeDecodeError.
+    Raises InvalidYaml or InputLimitExceeded, and for a file also OSError or UnicodeDecodeError.
     """
     keys = entry.entries()
     keep_bom = keys[KEEP_BOM_KEY].value if KEEP_BOM_KEY in keys else False

@@ -30,7 +30,7 @@ STRING_MAP_FIELDS = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class AlteredScalar:
-    """An unquoted value whose spelling would change. `key` is its dotted path in the patch."""
+    """An unquoted value whose spelling would change."""
 
     place: SourceLocation
     dotted_path: str

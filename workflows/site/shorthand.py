@@ -10,11 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from guards.judge.talos.patches import find_patch_faults
-from workflows.site.patch_source import PatchSource, PatchSources, read_patch
-from workflows.yamls.input_files import InputLimitExceeded
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import InvalidYaml
+from workflows.site.patch_reader import PatchReader
+from workflows.site.patch_source import PatchSource, PatchSources
+from workflows.yamls.located import YamlNode
 
 _EVERY_ITEM = "*"
 """In a path, stands for every item of a list."""
@@ -30,7 +28,7 @@ def expand_shorthands(
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
     their original form are added to `sources`.
     """
-    reader = _PatchReader(folder, mistakes)
+    reader = PatchReader(folder, mistakes)
     expander = _Expander(root.entries("defaults"), reader, sources or PatchSources())
     root = _apply_at(root, ("defaults",), expander.expand_defaults)
     return _apply_at(root, ("clusters", _EVERY_ITEM), expander.expand_cluster)
@@ -41,12 +39,12 @@ class _Expander:
     """Expands the sections of one config file, and collects each pool's patches in `sources`."""
 
     defaults: dict[str, YamlNode]
-    reader: "_PatchReader"
+    reader: PatchReader
     sources: PatchSources
 
     def expand_defaults(self, section: YamlNode) -> YamlNode:
         """Expand the `defaults` section itself, because pydantic validates it too."""
-        expanded, _ = self.reader.expand_patches(_with_text_versions(section))
+        expanded, _ = self._expand_patches(_with_text_versions(section))
         return expanded
 
     def expand_cluster(self, cluster: YamlNode) -> YamlNode:
@@ -56,10 +54,21 @@ class _Expander:
 
     def _expand_pool(self, cluster: YamlNode, pool: YamlNode) -> YamlNode:
         merged = _with_defaults(pool, self.defaults)
-        expanded, patches = self.reader.expand_patches(_with_text_versions(merged))
+        expanded, patches = self._expand_patches(_with_text_versions(merged))
         key = cluster.text("namespace") or "default", cluster.text("name"), merged.text("name")
         self.sources.by_pool.setdefault(key, []).extend(patches)
         return expanded
+
+    def _expand_patches(self, pool: YamlNode) -> tuple[YamlNode, list[PatchSource]]:
+        """Return the pool with its patches as text, and the patches in their original form."""
+        patches: list[PatchSource] = []
+
+        def to_text_node(entry: YamlNode) -> YamlNode:
+            source = self.reader.read(entry, pool.text("talosVersion"))
+            patches.append(source)
+            return YamlNode(source.text, entry.place)
+
+        return _apply_at(pool, (PATCHES_KEY, _EVERY_ITEM), to_text_node), patches
 
 
 def _with_defaults(pool: YamlNode, defaults: dict[str, YamlNode]) -> YamlNode:
@@ -105,56 +114,3 @@ def _apply_at(node: YamlNode, path: tuple[str, ...], change: Callable[[YamlNode]
         entries[key] = _apply_at(entries[key], rest, change)
         return YamlNode(entries, node.place)
     return node
-
-
-class _PatchReader:
-    """A reader that parses and validates each patch once, however many pools share it."""
-
-    def __init__(self, folder: Path, mistakes: list[str]) -> None:
-        self._folder = folder
-        self._mistakes = mistakes
-        # The key is the identity of the patch's node, and the Talos version for which the patch was validated.
-        self._cache: dict[tuple[int, str], PatchSource] = {}
-
-    def expand_patches(self, pool: YamlNode) -> tuple[YamlNode, list[PatchSource]]:
-        """Return the pool with its patches as text, and the patches in their original form."""
-        patches: list[PatchSource] = []
-
-        def to_text_node(entry: YamlNode) -> YamlNode:
-            source = self._read_cached(entry, pool.text("talosVersion"))
-            patches.append(source)
-            return YamlNode(source.text, entry.place)
-
-        return _apply_at(pool, (PATCHES_KEY, _EVERY_ITEM), to_text_node), patches
-
-    def _read_cached(self, entry: YamlNode, talos_version: str) -> PatchSource:
-        key = id(entry), talos_version  # a patch from `defaults` is the same node in every pool
-        if key not in self._cache:
-            self._cache[key] = self._read_and_validate(entry, talos_version)
-        return self._cache[key]
-
-    def _read_and_validate(self, entry: YamlNode, talos_version: str) -> PatchSource:
-        """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""
-        source = PatchSource("", entry.place, ())
-        try:
-            source = read_patch(entry, self._folder)
-        except InvalidYaml as error:
-            self._report(error.place, f"the patch is not YAML: {error}")
-        except InputLimitExceeded as error:
-            self._report(error.place, f"the patch is {error}")
-        except (OSError, UnicodeDecodeError) as error:
-            reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-            self._report(entry.place, f"{self._folder / entry.text('file')} cannot be read ({reason})")
-        else:
-            if not source.documents or source.documents[0].value == []:
-                self._report(entry.place, "the patch is empty")
-
-        for document in source.documents:
-            for node, fault in find_patch_faults(document, talos_version):
-                self._report(node.place, fault)
-        return source
-
-    def _report(self, place: SourceLocation, text: str) -> None:
-        line = f"{place.path}:{place.line}: {text}"
-        if line not in self._mistakes:
-            self._mistakes.append(line)

@@ -1,30 +1,19 @@
 """What the `storage` entries add to a cluster's checks, hooks and waivers.
 
 An entry such as `{kind: rook, disks: wiped}` is shorthand. Its *profile* lists what that storage system needs: health
-checks, *storage steps* that run like hooks around each machine, and waivers of preconditions. This module turns the
-profiles into the same objects that the user's own checks and hooks become.
+checks, *storage steps* that run like hooks around each machine, and waivers of preconditions. This module collects
+them for a cluster.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX, Check, LinstorCheck
 from guards.shared.hooks import Phase
-from guards.shared.storage import StorageEntry, StorageKind
-from guards.storage.profile import HOOK_MARGIN_SECONDS, load_storage_profile, retry_timeout_seconds
+from guards.shared.storage import StorageEntry
+from guards.storage.profile import load_storage_profile
 from workflows.site.clusters import Cluster
-from workflows.site.hooks import Hook, HookContainer
 from workflows.site.keys import SiteKeys
-
-
-class StorageHook(Hook):
-    """The step of a storage system in one phase. All clusters share its template; each call carries its own entry."""
-
-    kind: StorageKind
-    changes: bool
-    """Whether this step modifies the storage system, in at least one cluster."""
-    later_changes: bool
-    """Whether, in at least one cluster, this step only reads while the step of another phase modifies the system."""
 
 
 def cluster_storage_entries(site: SiteKeys, cluster: Cluster) -> tuple[StorageEntry, ...]:
@@ -88,33 +77,3 @@ def storage_step_names(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[s
     return [
         entry.name for entry in cluster_storage_entries(site, cluster) if phase in load_storage_profile(entry).steps
     ]
-
-
-def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
-    """Yield the storage steps of all clusters in one phase. Entries of the same name share one step."""
-    all_entries: list[StorageEntry] = []
-    for cluster in site.clusters:
-        all_entries += cluster_storage_entries(site, cluster)
-
-    by_name: dict[str, list[StorageEntry]] = {}
-    for entry in dict.fromkeys(all_entries):
-        if phase in load_storage_profile(entry).steps:
-            by_name.setdefault(entry.name, []).append(entry)
-
-    for entries in by_name.values():
-        yield _build_shared_hook(entries, phase, site.image.reference)
-
-
-def _build_shared_hook(entries: list[StorageEntry], phase: Phase, image: str) -> StorageHook:
-    """Return the step for entries of one name, with the longest timeout and the most rights that any of them needs."""
-    profiles = [load_storage_profile(entry) for entry in entries]
-    read_only_in_phase = [profile for profile in profiles if not profile.steps[phase].needs_write_access]
-    retry_seconds = max(retry_timeout_seconds(entry, phase) for entry in entries)
-    return StorageHook(
-        name=entries[0].name,
-        container=HookContainer(image=image),
-        timeout=f"{retry_seconds + HOOK_MARGIN_SECONDS}s",
-        kind=entries[0].kind,
-        changes=any(profile.steps[phase].needs_write_access for profile in profiles),
-        later_changes=any(profile.needs_write_access for profile in read_only_in_phase),
-    )

@@ -23,28 +23,35 @@ def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
     if not site.is_strict(cluster):
         return ScaleDownGatedPools()
 
-    parameters = site.own_parameters(cluster)
-    pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
-    soak_settings = parse_canary(parameters.get("canary", ""))
+    safeguards = _Safeguards(site, cluster)
+    exempt = cluster.exempt.machine_deployments
+    listed = [pool.name for pool in cluster.workers]
+    held = [name for name in listed if name not in exempt and safeguards.cover(pool_key(Scope.WORKERS, name))]
+    if not safeguards.cover(_EVERY_POOL):
+        return ScaleDownGatedPools(tuple(held))
 
-    def has_safeguard(key: str) -> bool:
-        settings = soak_settings.get(key) or soak_settings.get(_EVERY_POOL)
+    # The cluster's safeguards also cover pools that the config file does not list. `("*", "!cloud")` holds every pool
+    # except `cloud`.
+    known = dict.fromkeys([*listed, *exempt])
+    exceptions = [f"!{name}" for name in known if name not in held]
+    return ScaleDownGatedPools(("*", *exceptions))
+
+
+class _Safeguards:
+    """The settings of a cluster that a scale-down without a permit would bypass."""
+
+    def __init__(self, site: Site, cluster: Cluster) -> None:
+        self._parameters = site.own_parameters(cluster)
+        self._pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
+        self._soak_settings = parse_canary(self._parameters.get("canary", ""))
+        self._protects_local_volumes = site.preconditions.local_volumes
+
+    def cover(self, key: str) -> bool:
+        """Return whether any safeguard applies to the pool with this key, such as `workers/gpu`."""
+        settings = self._soak_settings.get(key) or self._soak_settings.get(_EVERY_POOL)
         has_soak = bool(settings and settings.soak)
-        has_check = _EVERY_POOL in pools_with_checks or key in pools_with_checks
-        if has_soak or has_check:
-            return True
-        return _has_machine_hooks(parameters, key) or site.preconditions.local_volumes
-
-    is_held = {pool.name: has_safeguard(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
-    for name in cluster.exempt.machine_deployments:
-        is_held[name] = False
-
-    # The cluster's settings also apply to pools that the config file does not list. `*` then holds every pool, and
-    # `!NAME` makes an exception.
-    if has_safeguard(_EVERY_POOL):
-        exceptions = [f"!{name}" for name in is_held if not is_held[name]]
-        return ScaleDownGatedPools(("*", *exceptions))
-    return ScaleDownGatedPools(tuple(name for name in is_held if is_held[name]))
+        has_check = _EVERY_POOL in self._pools_with_checks or key in self._pools_with_checks
+        return has_soak or has_check or _has_machine_hooks(self._parameters, key) or self._protects_local_volumes
 
 
 def unavailability_budget(site: Site, cluster: Cluster) -> int:

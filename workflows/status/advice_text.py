@@ -39,11 +39,11 @@ def explain_situation(situation: Situation) -> Explanation:
     return render_advice(build_advice(situation))
 
 
-def render_advice(document: Advice) -> Explanation:
+def render_advice(advice: Advice) -> Explanation:
     """Lay the advice out as text, with one section for each level of risk."""
-    lines = [document.headline, *format_hook_log(document.hook_log)]
-    revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
-    other_remedies = document.remedies[len(revert_remedies) :]
+    lines = [advice.headline, *format_hook_log(advice.hook_log)]
+    revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, advice.remedies))
+    other_remedies = advice.remedies[len(revert_remedies) :]
     lines += revert_lines(revert_remedies)
 
     headings = dict(_HEADING_BY_RISK)
@@ -53,12 +53,12 @@ def render_advice(document: Advice) -> Explanation:
         remedies = [remedy for remedy in other_remedies if remedy.loss is risk]
         lines += format_section(heading, remedy_lines(remedies))
         if risk is Risk.NOTHING:
-            lines += format_section("What not to do:", (f"  - {line}" for line in document.avoid))
-    detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in document.details]
+            lines += format_section("What not to do:", (f"  - {line}" for line in advice.avoid))
+    detail_lines = [f"  - {printable(line.rstrip('.'), MAX_DETAIL_LENGTH)}" for line in advice.details]
     lines += format_section("Details:", detail_lines)
 
     commands: list[str] = []
-    for remedy in document.remedies:
+    for remedy in advice.remedies:
         commands += remedy.commands
     return Explanation("\n".join(lines), tuple(commands))
 
@@ -75,12 +75,12 @@ def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
 def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     """Yield a bullet for each remedy, with its further steps and its commands indented below."""
     for position, remedy in enumerate(remedies):
-        bullet = "  - "
         prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
-        for text, commands in remedy_wording.group_instructions(remedy):
-            yield from _instruction_lines(bullet, prefix + text, commands)
-            bullet = "    "
-            prefix = ""
+        for step, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
+            if step == 0:
+                yield from _instruction_lines("  - ", prefix + text, commands)
+            else:
+                yield from _instruction_lines("    ", text, commands)
 
 
 def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:

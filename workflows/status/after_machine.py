@@ -1,31 +1,27 @@
 """`stop --after-machine`: have a run finish the current machine, and take no other.
 
-The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
+The command annotates the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
 with the annotation already set. The image of an earlier release would ignore the annotation and replace every machine,
 so the command refuses unless the Lease shows that the image supports it.
 
 The evidence for that support is `Situation.request_record`, in which a run notes the rollout that it was asked for.
-That *recorded request* is not the request to stop. If a run has recorded one, its image is recent enough.
+If a run has recorded one, its image is recent enough.
 
 `stop` calls `may_have_machine_to_finish` first, and `stop_after_machine` only if the answer is yes.
 """
 
-from guards.core.request_record import fingerprint, is_request_of_run
+from guards.core.request_record import is_request_of_run
 from guards.exits import Exit
-from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
-from guards.kube.argo.triggered import build_run_workflow
-from guards.kube.fields import get_dict, get_label
-from guards.kube.ports import ManagementCluster, Object
-from guards.parameters import Scope
-from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
+from guards.kube.access import WORKFLOW
+from guards.kube.ports import ManagementCluster
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.stopped import finishable_replacements, finishing_run_prefix, supports_stop_after_machine
+from workflows.live.stopped import finishable_replacements, supports_stop_after_machine
+from workflows.status.finishing_run import start_finishing_run, with_stop_annotation
 from workflows.status.stop import advice_after_stop, record_stop, stop_queued_runs, stop_run
-from workflows.terminal.person import whoami
 from workflows.terminal.problem import CommandError
 
 
@@ -42,7 +38,7 @@ def may_have_machine_to_finish(situation: Situation) -> bool:
     run = _find_finishing_run(situation)
     if finishable_replacements(situation):
         return True
-    # A run that is queued behind other clusters has no pod, and would notice the request only at its turn.
+    # A run that is queued behind other clusters has no pod, and would notice the annotation only at its turn.
     return run is not None and not run.queued_since
 
 
@@ -66,10 +62,10 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         lines.append(f"{situation.active_run.name} {outcome}")
 
     if run:
-        update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, _with_stop_request)
+        update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, with_stop_annotation)
         name = run.name
     else:
-        name = _start_finishing_run(cluster, situation)
+        name = start_finishing_run(cluster, situation)
 
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
@@ -95,7 +91,7 @@ def _find_finishing_run(situation: Situation) -> Run | None:
 
 
 def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
-    """Return whether the image of this run, or else of a new one, is known to obey the request."""
+    """Return whether the image of this run, or else of a new one, is known to obey the annotation."""
     if run is None:
         return supports_stop_after_machine(situation)
     return run.stops_after_machine or is_request_of_run(situation.request_record, run.uid)
@@ -107,37 +103,3 @@ def _refusal_error(situation: Situation, reason: str) -> CommandError:
     command = cli_command("stop" if can_stop_now else "explain", situation)
     message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
     return CommandError(Exit.REFUSED, message)
-
-
-def _with_stop_request(workflow: Object) -> Object:
-    """Return the Workflow with the stop annotation, and without `spec.suspend`.
-
-    A suspended Workflow starts no hook, so it could not finish the machine. Removing the field grants no approval.
-    """
-    metadata = dict(workflow["metadata"])
-    annotations = get_dict(workflow, "metadata", "annotations")
-    metadata["annotations"] = annotations | {STOP_AFTER_MACHINE: metadata["name"]}
-    spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
-    return workflow | {"metadata": metadata, "spec": spec}
-
-
-def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:
-    """Start a run that only finishes the current machine, and return its name."""
-    snapshot = situation.poll.snapshot
-    request = situation.request_record.request
-    # The name is not left to the API server, because the annotation must hold it from the start.
-    name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
-
-    # Repeat the arguments of the last request, but cover every pool that a run can supervise.
-    scope = Scope.WORKERS if snapshot.control_plane_kind_error else Scope.ALL
-    arguments = dict(request.submission.arguments) if request else {}
-    arguments["clusterName"] = snapshot.cluster.name
-    arguments["clusterNamespace"] = snapshot.cluster.namespace
-    arguments["scope"] = scope.value
-
-    template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.run_namespace, WORKFLOW_TEMPLATE)
-    instance_id = get_label(template, INSTANCE_LABEL)
-    workflow = build_run_workflow({"name": name}, situation.run_namespace, arguments, instance_id)
-    workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
-    cluster.create(WORKFLOW, situation.run_namespace, _with_stop_request(workflow))
-    return name
