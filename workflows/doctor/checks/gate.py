@@ -14,9 +14,9 @@ from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe_object, get_label
 from guards.kube.ports import Object
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
+from workflows.doctor.checks.control_plane_gap import find_control_plane_gap
 from workflows.doctor.checks.exempt import check_policy_exemptions
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.control_plane_gap import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row

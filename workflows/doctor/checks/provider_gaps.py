@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
 from guards.parameters import Scope
 from guards.shared.naming import policy_name
+from workflows.doctor.checks.control_plane_gap import find_control_plane_gap, find_controllers
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.control_plane_gap import find_control_plane_gap, find_controllers
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, POLICY
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
