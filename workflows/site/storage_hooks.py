@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry, StorageKind
 from guards.storage.profile import HOOK_MARGIN_SECONDS, load_storage_profile, retry_timeout_seconds
-from workflows.site.hooks import Hook, HookContainer
+from workflows.site.hook_sources import HookContainer
+from workflows.site.hooks import Hook
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import cluster_storage_entries
 
