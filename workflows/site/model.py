@@ -263,7 +263,7 @@ class Site(SiteKeys):
 
     def parameters_of(self, namespace: str, name: str) -> dict[str, str]:
         """Return a cluster's default run parameters. An unlisted cluster gets the top-level ones."""
-        defaults = self.windows_of_runs | self.parameters
+        defaults: dict[str, str] = self.windows_of_runs | self.parameters
         for cluster in self.clusters_in(namespace):
             if cluster.name == name:
                 return defaults | self.own_parameters(cluster)
