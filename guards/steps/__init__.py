@@ -13,9 +13,10 @@ from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.ending import run_conclude, run_report
 from guards.steps.environment import Environment
+from guards.steps.permissions import UNLISTED_CLUSTER_MESSAGE
 from guards.steps.preflight import GATE_TRIES, PREFLIGHT_POLL_INTERVAL, run_preflight
-from guards.steps.startup import UNLISTED_CLUSTER_MESSAGE
-from guards.steps.supervision import run_control_plane, run_wait, run_workers
+from guards.steps.supervision import run_control_plane, run_workers
+from guards.steps.wait import run_wait
 
 __all__ = [
     "GATE_TRIES",

@@ -6,7 +6,6 @@ this module supplies what that needs: the cluster's state, the last run's result
 
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
 
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.no_effect import unknown_pool_findings, unused_waiver_findings
@@ -29,12 +28,15 @@ from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
 from guards.parameters import Parameters, Scope
 from guards.runner.gate_probe import gate_inactive_reason
+from guards.runner.poller import Poller
 from guards.runner.requests import admit_run
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import triggered_workflow_name
 from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
-from guards.steps.startup import first_poll, has_lease, log_step_header, new_poller, peek_lease, read_workflow_state
+from guards.steps.permissions import has_lease
+from guards.steps.saved_state import peek_lease, read_workflow_state
+from guards.steps.startup import first_poll, log_step_header, new_poller
 
 PREFLIGHT_POLL_INTERVAL = timedelta(seconds=10)
 """The interval between polls while preflight waits."""
@@ -56,7 +58,6 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     uses_lease = has_lease(environment, parameters, poller, verbs=["get"])
     workflow = read_workflow_state(environment, parameters, poller)
     poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
-    # Admission happens once. It records the run's request in the Lease, or ends a run that nobody has asked for.
     needs_admission = uses_lease and bool(parameters.workflow_uid)
 
     while True:
@@ -68,13 +69,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
         if needs_admission and not holder:
             needs_admission = False
-            admit = partial(admit_run, environment.cluster, poll, lease_state.last_run)
-            if refusal := poller.call_with_retries(admit):
+            if refusal := _admit(environment, poller, poll, lease_state):
                 return refusal
 
-        describe_newer_run = partial(_describe_newer_run, environment, parameters, poll.snapshot)
-        newer_run = poller.call_with_retries(describe_newer_run)
-        result = preflight(poll, lease_state, newer_run, holder)
+        result = _decide(environment, poller, poll, lease_state, holder)
         awaited = _reason_to_poll_again(poll, lease_state, result)
         if not awaited:
             return _finish(environment, poll, result)
@@ -84,6 +82,18 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         environment.journal.log_new_lines(poll.now, str(awaited))
         poller.wait(PREFLIGHT_POLL_INTERVAL)
         poll = build_poll(poll.run_state, poller.poll(), parameters)
+
+
+def _admit(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
+    """Record the run's request in the Lease. Return a result that ends the run if nobody has asked for it."""
+    return poller.call_with_retries(lambda: admit_run(environment.cluster, poll, lease_state.last_run))
+
+
+def _decide(
+    environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState, holder: str | None
+) -> Result:
+    newer_run = poller.call_with_retries(lambda: _describe_newer_run(environment, poll.parameters, poll.snapshot))
+    return preflight(poll, lease_state, newer_run, holder)
 
 
 def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -> Finding | None:

@@ -1,54 +1,19 @@
-"""What steps do first: check their permissions, poll once, and read the Lease and their own Workflow.
+"""How every polling step begins: it logs a header, creates its poller, and takes the first snapshot."""
 
-Preflight, the supervising steps and the `wait` step each call the functions that they need, in this order:
-
-1. `new_poller` creates the object that reads the cluster and retries failed requests.
-2. `first_poll` checks the step's permissions, and takes the first snapshot.
-3. `has_lease` and `peek_lease` look at the Cluster's Lease, which is both the runs' lock and their saved state.
-4. `stored_result` tells a pod that Argo has retried whether its predecessor had already ended the run.
-
-`read_workflow_state` needs only the poller. `environment.cluster` is the client of the management cluster.
-"""
-
-from collections.abc import Iterable
-from contextlib import suppress
 from functools import partial
 
-from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
-from guards.core.observations import WorkflowState
-from guards.core.verdict import Result
-from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
-from guards.kube.api.permissions import (
-    is_cluster_unlisted,
-    missing_lease_permissions,
-    missing_permissions,
-    missing_permit_permissions,
-    used_kinds,
-)
-from guards.kube.argo import suspensions
-from guards.kube.argo.approvals import read_given_approvals
-from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
-from guards.kube.argo.rounds import read_rounds_state
-from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.step_results import was_retried
-from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
-from guards.kube.errors import Forbidden, NotFound
-from guards.kube.fields import get_str
-from guards.kube.lease.lock import LeaseLock
-from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.probes.prober import Prober
+from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
+from guards.runner.session import LeaseSession
 from guards.shared.preconditions import parse_probes
-from guards.shared.remedies import safe_remedy
 from guards.steps.environment import Environment
-
-UNLISTED_CLUSTER_MESSAGE = (
-    "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
-    "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
+from guards.steps.permissions import (
+    require_step_permissions,
 )
 
 
@@ -62,17 +27,20 @@ def log_step_header(environment: Environment, parameters: Parameters, purpose: s
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     """Create the step's poller. In enforce mode it also probes preconditions, and revokes permits in an outage."""
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
-    prober = None
-    if parameters.enforce:
-        probes = parse_probes(parameters.preconditions)
-        if probes:
-            prober = Prober(environment.cluster, parameters, probes, environment.tools)
-    poller = Poller(observer, environment.clock, environment.journal, prober)
+    if not parameters.enforce:
+        return Poller(observer, environment.clock, environment.journal)
 
-    if parameters.enforce:
-        poller.get_heartbeats = environment.heartbeats
-        poller.get_host_boot = environment.clock.boot
-        poller.workload_source = environment.workloads
+    probes = parse_probes(parameters.preconditions)
+    prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
+    poller = Poller(
+        observer=observer,
+        clock=environment.clock,
+        journal=environment.journal,
+        prober=prober,
+        get_heartbeats=environment.heartbeats,
+        get_host_boot=environment.clock.boot,
+        workload_source=environment.workloads,
+    )
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller
@@ -84,105 +52,11 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
     polling. If one is missing, it is reported as a problem of the affected pool.
     """
-    namespace = parameters.workflow_namespace
-    if namespace:
-        poller.call_with_retries(lambda: require_permissions(environment, [WORKFLOW], namespace, ["get"]))
-    poller.call_with_retries(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
-    poller.call_with_retries(lambda: _raise_if_missing(missing_permit_permissions(environment.cluster, parameters)))
+    require_step_permissions(environment, parameters, poller)
     return poller.poll()
 
 
-def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
-    """Return the RBAC read permissions that the step needs but lacks.
-
-    Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
-    control plane.
-    """
-    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
-    namespace = parameters.cluster_namespace
-    provider_kinds = adapter.kinds if adapter else ()
-    missing = missing_permissions(cluster, used_kinds(parameters, provider_kinds), namespace)
-    if missing and adapter:
-        with suppress(Forbidden, NotFound):
-            cluster_object = cluster.get(CLUSTER, namespace, parameters.cluster_name)
-            actual_kind = get_str(cluster_object, "spec", "controlPlaneRef", "kind")
-            if actual_kind != adapter.kind.name:
-                return missing_permissions(cluster, used_kinds(parameters, provider=()), namespace)
-    return missing
-
-
-def has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
-    """Return whether the run uses a Lease. Only Clusters that are listed in the config file have one.
-
-    Raise Forbidden if the Cluster is listed but RBAC denies one of `verbs` on its Lease. The caller must first check
-    that the Cluster exists.
-    """
-    missing = poller.call_with_retries(lambda: missing_lease_permissions(environment.cluster, parameters, verbs))
-    if not missing:
-        return True
-
-    is_unlisted = poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
-    if is_unlisted:
-        message = UNLISTED_CLUSTER_MESSAGE.format(parameters.cluster_name)
-        environment.journal.log_line(environment.clock.now(), message)
-        return False
-    raise _permission_error(missing)
-
-
-def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
-    """Return the state stored in the Lease, and any other run that holds it, without acquiring the Lease."""
-    return poller.call_with_retries(
-        LeaseLock(environment.cluster, environment.clock, parameters).read_without_acquiring
-    )
-
-
-def require_permissions(
-    environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ_VERBS
-) -> None:
-    _raise_if_missing(missing_permissions(environment.cluster, kinds, namespace, verbs))
-
-
-def _raise_if_missing(missing: list[str]) -> None:
-    if missing:
-        raise _permission_error(missing)
-
-
-def _permission_error(missing: list[str]) -> Forbidden:
-    apply_roles = safe_remedy("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
-    return Forbidden("; ".join(missing)).advising(apply_roles)
-
-
-def read_workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
-    """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
-
-    An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
-    pods have no permission to write that status.
-    """
-    if not grants_permits(parameters):
-        return WorkflowState()
-
-    namespace = parameters.workflow_namespace
-    name = parameters.workflow_name
-    workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
-    nodes = nodes_by_id(workflow)
-    return WorkflowState(
-        granted_approval_ids=read_given_approvals(workflow),
-        can_suspend=suspensions.can_suspend(workflow),
-        is_stopping=stops_after_machine(workflow),
-        holds_semaphore=bool(find_queue_nodes(nodes.values())),
-        rounds_status=read_rounds_state(workflow, nodes),
-    )
-
-
-def stored_result(
-    environment: Environment, parameters: Parameters, step: str, lease_state: LeaseState
-) -> Result | None:
-    """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
-    last_run = lease_state.last_run
-    if last_run is None or last_run.exit is None:
+def new_notifier(environment: Environment, session: LeaseSession) -> Notifier | None:
+    if not environment.receiver:
         return None
-    if not has_run_ended(lease_state, parameters.workflow_uid):
-        return None
-    workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    is_automatic_retry = was_retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
-    return last_run.result if is_automatic_retry else None
+    return Notifier(environment.clock, environment.journal, environment.receiver, session)

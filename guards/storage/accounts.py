@@ -48,15 +48,15 @@ class WorkloadClientFactory:
         # The connection needs no default namespace, because every request of a storage step names its own.
         return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
-    def require_permissions(self, client: Client, secret: str, grants: Iterable[AccessRule]) -> None:
+    def require_permissions(self, client: Client, secret: str, access_rules: Iterable[AccessRule]) -> None:
         """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
-        for grant in grants:
-            if grant.advisory:
+        for rule in access_rules:
+            if rule.advisory:
                 continue
-            names = grant.names or ("",)  # the empty name asks about every object
-            for resource, verb, name in product(grant.resources, grant.verbs, names):
-                if not client.allowed(verb, grant.group, resource, grant.namespace, name):
-                    location = grant.namespace or "the cluster"
+            names = rule.names or ("",)  # the empty name asks about every object
+            for resource, verb, name in product(rule.resources, rule.verbs, names):
+                if not client.allowed(verb, rule.group, resource, rule.namespace, name):
+                    location = rule.namespace or "the cluster"
                     raise self.make_refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {location}")
 
     def make_refusal(self, cause: str) -> Refused:

@@ -27,7 +27,7 @@ class Capacity:
     shortage_remedies: tuple[Remedy, ...]
     """What to do about each likely cause of a shortage, the likeliest first."""
     lower_expected_remedy: Remedy | None = None
-    """How to lower `wanted`, if it is a setting of the system."""
+    """How to lower `expected_count`, if it is a setting of the system."""
     evidence: str = ""
     """What the system itself says about a shortage."""
 
@@ -56,24 +56,21 @@ def find_capacity_shortage(
     accepted = _accepted_count(annotations.get(key, ""), machine)
 
     for capacity in capacities:
-        wanted = capacity.expected_count
+        usable = capacity.usable_count
+        expected = capacity.expected_count
         # The annotation cannot lower a setting of the system, such as the instances of a PostgreSQL Cluster, because
         # the system's health check would keep failing.
         if accepted is not None and not capacity.lower_expected_remedy:
-            wanted = min(wanted, accepted)
-        if capacity.usable_count >= wanted:
+            expected = min(expected, accepted)
+        if usable >= expected:
             continue
 
-        cause = (
-            f"the storage of {machine} has not come back: there are {capacity.usable_count} of {wanted} {capacity.unit}"
-        )
+        cause = f"the storage of {machine} has not come back: there are {usable} of {expected} {capacity.unit}"
         if capacity.evidence:
             cause += f"; {capacity.evidence}"
 
-        command = (
-            f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.usable_count}"
-        )
-        advice = f"if you removed a disk on purpose, accept {capacity.usable_count}"
+        command = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{usable}"
+        advice = f"if you removed a disk on purpose, accept {usable}"
         accept_fewer = Remedy(advice, command, Risk.SAFEGUARDS)
         last_resort = capacity.lower_expected_remedy or accept_fewer
         return CapacityShortage(cause, remedies=(*capacity.shortage_remedies, last_resort))

@@ -55,8 +55,8 @@ class StorageReport:
     operator_managed_pdb_names: frozenset[str] = frozenset()
     """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the system's operator lifts during a drain.
 
-    Most systems use a name pattern in `Profile.waivers` instead. CloudNativePG names its budgets after the user's
-    databases, so they must be listed here.
+    Most systems use a name pattern in `StorageProfile.pdb_waivers` instead. CloudNativePG names its budgets after the
+    user's databases, so they must be listed here.
     """
     replica_shortages: tuple[ReplicaShortage, ...] = ()
     """The data that lacks a copy. This is for reports only, because the health checks already hold the rollout."""

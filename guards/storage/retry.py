@@ -15,7 +15,7 @@ MAX_DENIALS = 3
 """The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
-def retry(call: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
+def retry(context: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
     """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until the deadline."""
     last_logged = ""
     denials = 0
@@ -27,7 +27,7 @@ def retry(call: StepContext, monotonic: Callable[[], float], attempt: Callable[[
             refusal = error
         except Forbidden as error:
             denials += 1
-            connect = cli_hint("connect", call.hook_values["cluster"], call.hook_values["namespace"])
+            connect = cli_hint("connect", context.hook_values["cluster"], context.hook_values["namespace"])
             refusal = Refused(f"{error}; next: {connect}", final=denials >= MAX_DENIALS)
         except KubeError as error:
             denials = 0
@@ -37,5 +37,5 @@ def retry(call: StepContext, monotonic: Callable[[], float], attempt: Callable[[
             raise refusal
         if str(refusal) != last_logged:
             last_logged = str(refusal)
-            call.log(f"waiting: {refusal}")
-        call.sleep(RETRY_PAUSE_SECONDS)
+            context.log(f"waiting: {refusal}")
+        context.sleep(RETRY_PAUSE_SECONDS)

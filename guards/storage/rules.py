@@ -52,6 +52,7 @@ def find_discard_objection(
 ) -> str:
     """Return why the recorded copies must not be discarded now. Empty if their system may decide.
 
+    `values` are the inputs of the hook, and `receipt` is what was recorded about the machine before its removal.
     `now` is the time of the workload cluster's API server.
     """
     if not values.get(GONE_AT_INPUT):

@@ -53,7 +53,7 @@ class StepContext:
     reader: Client
     """The read-only client for the workload cluster."""
     get_write_client: Callable[[], Client]
-    """Returns the client that may change the system. Only steps with `StepProfile.changes` have it."""
+    """Returns the client that may change the system. Only steps with `StepProfile.needs_write_access` have it."""
     sleep: Callable[[float], None]
     log: Callable[[str], None]
     """Writes a line to the step's log."""

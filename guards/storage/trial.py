@@ -34,8 +34,9 @@ def run_storage_trial(
     """
     system = load_storage_system(entry)
     nodes = accounts.hook_inputs.get(NODES_INPUT, "")
+    is_drill = bool(nodes)
     with closing(accounts.open_client(KUBECONFIGS_SECRET)) as reader:
-        if not nodes:
+        if not is_drill:  # loading the kubeconfig was the whole trial
             return ""
 
         try:

@@ -1,21 +1,13 @@
-"""PersistentVolumes, and which of them are node-local: those whose data is on the disks of one Node.
+"""PersistentVolumes, Nodes and pods, as the storage rules read them.
 
-Kubernetes has no field for this. A volume counts as node-local if its node affinity selects a single Node, unless its
-driver is known to keep data elsewhere. A `local` or `hostPath` volume without such an affinity is attributed to the
-Nodes whose pods mount it.
-
-This matters because the data of such a volume is lost when its machine is wiped. `read_local_volumes` lists the volumes
-that are bound to a claim, drops those that end with their pod anyway, and locates the rest with `nodes_by_volume`.
-
-Only the functions that take a `reader` send requests. `read_node` and `read_volume` parse one manifest, and are passed
-to `reader.list`, which applies them to each item.
+`read_node` and `read_volume` parse one manifest. Pass them to `Client.list`, which applies them to each item.
 """
 
-from collections.abc import Callable, Collection, Set
+from collections.abc import Callable, Set
 from dataclasses import dataclass
 from typing import TypeVar
 
-from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import (
     get_annotation,
@@ -23,14 +15,12 @@ from guards.kube.fields import (
     get_field,
     get_list,
     get_metadata_map,
-    get_owner,
     get_str,
     is_deleting,
     require_str,
 )
 from guards.kube.ports import Object
-from guards.storage.affinity import AffinityTerm, Node, find_pinned_nodes, index_by_label, parse_affinity_term
-from guards.storage.external import EXTERNAL_DRIVERS
+from guards.storage.affinity import AffinityTerm, Node, parse_affinity_term
 
 NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
@@ -73,7 +63,6 @@ class Volume:
     name: str
     uid: str
     resource_version: str
-    """Its `metadata.resourceVersion`."""
     is_deleting: bool
     claim_key: str
     """The claim that has or had it, as `NAMESPACE/NAME`. Empty if there is none."""
@@ -85,74 +74,6 @@ class Volume:
     """The terms of its required node affinity."""
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
-
-
-@dataclass(frozen=True, slots=True)
-class LocalVolume:
-    """A node-local volume, and the name of the Node that has its data."""
-
-    node_name: str
-    volume: Volume
-
-
-def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
-    """Return the bound node-local volumes of a cluster, by claim. Raises KubeError.
-
-    The account needs `guards.shared.workload_access.LOCAL_VOLUME_ACCESS`. Generic ephemeral volumes, which end with
-    their pod, are left out.
-    """
-    all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
-    volumes = [
-        volume
-        for volume in all_volumes
-        if volume.is_bound and (volume.is_local_or_host_path or volume.node_affinity_terms)
-    ]
-    if not volumes:
-        return []
-
-    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node) if nodes is None else nodes
-    ephemeral = read_ephemeral_claims(reader)
-    volumes = [volume for volume in volumes if volume.claim_uid not in ephemeral]
-    volume_nodes = nodes_by_volume(reader, volumes, nodes)
-
-    local: list[LocalVolume] = []
-    for volume in volumes:
-        local += (LocalVolume(node, volume) for node in volume_nodes[volume.name])
-    return sorted(local, key=lambda placement: (placement.volume.claim_key, placement.node_name))
-
-
-def read_ephemeral_claims(reader: Client) -> set[str]:
-    """Return the UIDs of the claims that end with their pod."""
-    uids = reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)
-    return {uid for uid in uids if uid}
-
-
-def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
-    """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
-    by_label = index_by_label(nodes)
-    affinities = {volume.node_affinity_terms for volume in volumes}
-    pinned = {terms: find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
-    volume_nodes: dict[str, set[str]] = {}
-    for volume in volumes:
-        if volume.source.driver in EXTERNAL_DRIVERS:
-            # The affinity of an external volume names a zone, which may have only one Node.
-            volume_nodes[volume.name] = set()
-        else:
-            volume_nodes[volume.name] = pinned[volume.node_affinity_terms]
-
-    # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
-    unpinned_paths = [volume for volume in volumes if volume.is_local_or_host_path and not volume_nodes[volume.name]]
-    return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
-
-
-def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
-    """Return the Nodes whose pods mount each volume, by the volume's name."""
-    namespaces = {volume.claim_key.partition("/")[0] for volume in volumes}
-    nodes_by_claim: dict[str, set[str]] = {}
-    for mounts in list_pods_in(reader, namespaces, _parse_mounts):
-        for claim, node_name in mounts:
-            nodes_by_claim.setdefault(claim, set()).add(node_name)
-    return {volume.name: nodes_by_claim.get(volume.claim_key, set()) for volume in volumes}
 
 
 def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
@@ -234,15 +155,3 @@ def _has_one_replica(attributes: Object) -> bool:
         if unprefixed_key in _REPLICA_COUNTS and value == "1":
             return True
     return attributes.get("dataLocality") == "strict-local"  # Longhorn allows that only with one replica
-
-
-def _uid_if_ephemeral(claim: Object) -> str:
-    return require_str(claim, "metadata", "uid") if get_owner(claim).kind == "Pod" else ""
-
-
-def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
-    """Return each claim of a scheduled pod, with the pod's Node."""
-    namespace = require_str(pod, "metadata", "namespace")
-    node = get_str(pod, "spec", "nodeName")
-    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
-    return [(f"{namespace}/{claim}", node) for claim in claims if claim and node]

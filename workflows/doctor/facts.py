@@ -11,7 +11,8 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.storage.volumes import NODE, LocalVolume
+from guards.storage.local_volumes import LocalVolume
+from guards.storage.volumes import NODE
 from workflows.connect.volumes import VolumeSurvey
 from workflows.doctor.access import ClusterAccess
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, ObjectKey

@@ -12,7 +12,7 @@ from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.naming import WORKFLOW_TEMPLATE
-from guards.storage.volumes import read_local_volumes
+from guards.storage.local_volumes import read_local_volumes
 from workflows.doctor import expected, named_objects, queries
 from workflows.doctor.dependencies import claims_of, config_maps_of, select_dependencies
 from workflows.doctor.facts import DoctorFacts

@@ -1,18 +1,14 @@
 """Report to the preconditions where CloudNativePG keeps its data, and which Nodes must not be removed.
 
 A PostgreSQL instance on node-local volumes loses its data with its machine. That is harmless only while an instance
-on another Node has the same data. This module reads the state, and `holds` decides.
+on another Node has the same data. This module reads the state, and `holds` and `drains` decide.
 """
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.cloudnativepg.holds import (
-    find_blocked_drains,
-    find_last_copies,
-    find_operator_managed_pdbs,
-    find_shortages,
-)
+from guards.storage.cloudnativepg.drains import find_blocked_drains, find_operator_managed_pdbs
+from guards.storage.cloudnativepg.holds import find_last_copies, find_shortages
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.copies import StorageReport
 from guards.storage.unguarded.reading import read_volumes_on_disks

@@ -74,7 +74,6 @@ class InstanceObject:
     name: str
     uid: str
     resource_version: str
-    """The object's resourceVersion."""
     is_deleting: bool
     cluster_uid: str
     """The UID of the Cluster that controls it."""

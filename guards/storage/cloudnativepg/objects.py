@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime
 
-from guards.kube.access import ANY_LABELS, CLAIM, Kind
+from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import (
     get_annotation,
@@ -24,7 +24,8 @@ from guards.kube.ports import Object
 from guards.storage.affinity import Node
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState
 from guards.storage.cloudnativepg.profile import GROUP, HIBERNATION
-from guards.storage.volumes import POD, is_ready
+from guards.storage.steps import StepContext
+from guards.storage.volumes import NODE, POD, is_ready, read_node
 
 CLUSTER = Kind("Cluster", GROUP, "clusters", ("v1",))
 JOB = Kind("Job", "batch", "jobs", ("v1",))
@@ -33,6 +34,12 @@ _FREELY_EVICTED_PHASES = ("Pending", "Succeeded", "Failed")
 """Kubernetes evicts a pod in one of these phases without consulting a PodDisruptionBudget."""
 _MIN_INSTANCES_FOR_REPLICA_BUDGET = 3
 """That budget lets one replica be down, so it takes a primary and two replicas to protect anything."""
+
+
+def read_current_state(context: StepContext) -> PostgresState:
+    """Read the Nodes, and then the state in the namespace of the step's `storage` entry."""
+    nodes = context.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
+    return read_state(context.reader, context.entry.namespace, nodes)
 
 
 def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> PostgresState:
@@ -81,14 +88,14 @@ def _parse_pod(manifest: Object) -> Pod | None:
         return None
 
     container = _running_container(manifest)
-    needs_budget = not part.is_deleting and get_str(manifest, "status", "phase") not in _FREELY_EVICTED_PHASES
+    is_subject_to_pdb = not part.is_deleting and get_str(manifest, "status", "phase") not in _FREELY_EVICTED_PHASES
     return Pod(
         metadata=part,
         node_name=get_str(manifest, "spec", "nodeName"),
         ready=is_ready(manifest),
         has_running_container=container is not None,
         starting_since=_starting_since(container),
-        is_subject_to_pdb=needs_budget,
+        is_subject_to_pdb=is_subject_to_pdb,
     )
 
 
@@ -112,13 +119,14 @@ def _starting_since(container: Object | None) -> datetime | None:
 
 def _parse_cluster(manifest: Object) -> Cluster:
     reported_states = get_dict(manifest, "status", "instancesReportedState")
+    running_names = frozenset(name for name in reported_states if get_int(reported_states, name, "timeLineID"))
     instances = get_replicas(manifest, "spec", "instances")
 
     # The PodDisruptionBudgets are not read. These are the conditions under which the operator creates them.
-    has_budgets = get_field(manifest, "spec", "enablePDB") is not False  # true by default
+    pdbs_enabled = get_field(manifest, "spec", "enablePDB") is not False  # true by default
     in_maintenance = _is_in_maintenance(manifest)
-    has_primary_budget = has_budgets and not (in_maintenance and instances == 1)
-    has_replica_budget = has_budgets and not in_maintenance and instances >= _MIN_INSTANCES_FOR_REPLICA_BUDGET
+    has_primary_pdb = pdbs_enabled and not (in_maintenance and instances == 1)
+    has_replica_pdb = pdbs_enabled and not in_maintenance and instances >= _MIN_INSTANCES_FOR_REPLICA_BUDGET
 
     return Cluster(
         namespace=require_str(manifest, "metadata", "namespace"),
@@ -126,14 +134,12 @@ def _parse_cluster(manifest: Object) -> Cluster:
         uid=require_str(manifest, "metadata", "uid"),
         desired_instance_count=instances,
         is_hibernated=get_annotation(manifest, HIBERNATION) == "on",
-        has_primary_pdb=has_primary_budget,
-        has_replica_pdb=has_replica_budget,
+        has_primary_pdb=has_primary_pdb,
+        has_replica_pdb=has_replica_pdb,
         primary_name=get_str(manifest, "status", "currentPrimary"),
         target_primary_name=get_str(manifest, "status", "targetPrimary"),
         is_switchover_or_failover=get_str(manifest, "status", "phase") in ("Switchover in progress", "Failing over"),
-        running_instance_names=frozenset(
-            name for name in reported_states if get_int(reported_states, name, "timeLineID")
-        ),
+        running_instance_names=running_names,
     )
 
 

@@ -64,28 +64,28 @@ def profile(entry: StorageEntry) -> StorageProfile:
             Phase.BEFORE_MACHINE: StepProfile("record the instances on the Node's disks"),
             Phase.AFTER_MACHINE: after_step,
         },
-        read_access_rules=_read_grants(entry),
-        write_access_rules=_deletion_grants(entry.namespace) if wiped else (),
+        read_access_rules=_read_access_rules(entry),
+        write_access_rules=_write_access_rules(entry.namespace) if wiped else (),
         skipped_drain_message="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
         manual_cleanup_message="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )
 
 
-def _read_grants(entry: StorageEntry) -> tuple[AccessRule, ...]:
+def _read_access_rules(entry: StorageEntry) -> tuple[AccessRule, ...]:
     """Return the permissions that the read-only account needs for this entry."""
     namespace = entry.namespace
-    grants = list(LOCAL_VOLUME_ACCESS)
-    grants.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
+    rules = list(LOCAL_VOLUME_ACCESS)
+    rules.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
     if namespace:
-        grants.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))
+        rules.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))
     if entry.disks is Disks.WIPED:
-        grants.extend(HEARTBEAT_ACCESS)
-        grants.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
-    return tuple(grants)
+        rules.extend(HEARTBEAT_ACCESS)
+        rules.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
+    return tuple(rules)
 
 
-def _deletion_grants(namespace: str) -> tuple[AccessRule, ...]:
+def _write_access_rules(namespace: str) -> tuple[AccessRule, ...]:
     """Return the permissions for deleting wiped instances.
 
     They cover all objects of each kind, because RBAC cannot select by label, and the names of the instances are not

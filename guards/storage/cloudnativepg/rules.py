@@ -4,17 +4,16 @@ A PostgreSQL instance on node-local volumes cannot start after its machine is wi
 it while its claims exist. So the instances on a machine are *recorded* before it goes, and their claims are deleted
 afterwards. That is allowed only if the instance is dead, and a Ready primary on another machine has the data.
 
-`find_instances_on_node` makes the records. After a wipe, `require_surviving_primary` guards the deletion of the claims,
-and `find_dead_pod` and `find_dead_volumes` find the leftovers. If the disks are kept, `require_instance_recovered` waits for the
-instance instead. A `Cluster` here is CloudNativePG's, and "the operator" is its controller.
+A `Cluster` here is CloudNativePG's, and "the operator" is its controller.
 """
 
 from collections.abc import Collection, Iterable
 from datetime import timedelta
 
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState, RecordedInstance
+from guards.storage.local_volumes import LocalVolume
 from guards.storage.steps import Refused
-from guards.storage.volumes import LocalVolume, Volume
+from guards.storage.volumes import Volume
 
 STARTUP_GRACE = timedelta(minutes=2)
 """How long a container may run without PostgreSQL before its instance counts as dead.

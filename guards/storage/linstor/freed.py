@@ -2,7 +2,7 @@
 
 A host is *freed* when its Machine is gone, but its disks are still intact. A replica elsewhere may have failed since
 the permit, so the replicas are examined again before the host is rebooted to be wiped. A *copy* is a replica that DRBD,
-which mirrors LINSTOR's volumes, reports as UpToDate. A volume's `disks` are its replicas that store data.
+which mirrors LINSTOR's volumes, reports as UpToDate.
 
 With `deletionPolicy: Delete`, LINSTOR forgets a Node's replicas as soon as that Node is deleted. So whatever has no
 good copy elsewhere may have its last one on the host.
@@ -36,9 +36,8 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Ite
 def _survives_wipe(volume: Volume, wipe: HostWipe) -> bool:
     """Return whether the volume's data is known to exist on a Node that is not wiped."""
     if not volume.uses_drbd:  # its disks are not copies of each other
-        return bool(volume.diskful_replicas) and all(
-            disk.node.name != wipe.node_name for disk in volume.diskful_replicas
-        )
+        node_names = {replica.node.name for replica in volume.diskful_replicas}
+        return bool(node_names) and wipe.node_name not in node_names
     remaining_copies = [copy for copy in volume.complete_replicas if copy.node.name not in wipe.leaving_node_names]
     return any(_has_current_data(copy, volume, wipe) for copy in remaining_copies)
 
@@ -49,26 +48,31 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: HostWipe) -> bool:
     The state alone is no proof. A replica that is cut off from its peers stays UpToDate, and a new replica in a thin
     pool is UpToDate before it has any data.
     """
-    if (
-        wipe.node_name in copy.standalone_peer_names
-    ):  # after a split brain, the host may have writes that the copy lacks
-        return False
+    if wipe.node_name in copy.standalone_peer_names:
+        return False  # after a split brain, the host may have writes that the copy lacks
 
     older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_be_new(peer, wipe)]
-    for peer in older_peers:
-        peer_works = peer.active and peer.node.is_live
-        if peer_works and not copy.is_connected_to(peer):
-            return False
+    if _is_cut_off(copy, older_peers):
+        return False
+    return not _may_be_empty(copy, older_peers, volume, wipe)
 
+
+def _is_cut_off(copy: Replica, peers: list[Replica]) -> bool:
+    """Return whether the copy lacks a connection to a peer that works."""
+    working_peers = [peer for peer in peers if peer.active and peer.node.is_live]
+    return any(not copy.is_connected_to(peer) for peer in working_peers)
+
+
+def _may_be_empty(copy: Replica, older_peers: list[Replica], volume: Volume, wipe: HostWipe) -> bool:
+    """Return whether the copy may be a new one that became UpToDate without receiving the volume's data."""
     if not _may_be_new(copy, wipe):
-        return True
-    may_be_empty = any(copy.node.pools[name].skips_first_sync for name in copy.pool_names)
-    if not may_be_empty:
-        return True
+        return False
+    if not any(copy.node.pools[name].skips_first_sync for name in copy.pool_names):
+        return False
     if copy.created_at is None:
         # The copy's age is unknown. If another disk has failed, it may be a new copy that had no peer to sync from.
-        return not _has_failed_disk(volume, wipe)
-    return not older_peers  # without an older replica, the volume itself was created after the machine left
+        return _has_failed_disk(volume, wipe)
+    return bool(older_peers)  # without an older replica, the volume itself was created after the machine left
 
 
 def _has_failed_disk(volume: Volume, wipe: HostWipe) -> bool:

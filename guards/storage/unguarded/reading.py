@@ -16,6 +16,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import get_bool, get_str
 from guards.storage.affinity import Node
+from guards.storage.local_volumes import LocalVolume, nodes_by_volume, read_ephemeral_claims, read_local_volumes
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
 from guards.storage.rook.operator import OPERATOR_SELECTOR
 from guards.storage.unguarded.decision import classify_volumes
@@ -24,17 +25,7 @@ from guards.storage.unguarded.model import BoundVolume, UnguardedVolumes
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.signs import find_undeclared_systems
 from guards.storage.unguarded.systems import find_system_questions
-from guards.storage.volumes import (
-    NODE,
-    POD,
-    VOLUME,
-    LocalVolume,
-    nodes_by_volume,
-    read_ephemeral_claims,
-    read_local_volumes,
-    read_node,
-    read_volume,
-)
+from guards.storage.volumes import NODE, POD, VOLUME, read_node, read_volume
 
 
 @dataclass(frozen=True, slots=True)

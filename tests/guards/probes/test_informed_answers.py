@@ -16,10 +16,10 @@ from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACC
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.cloudnativepg.steps import record
 from guards.storage.copies import copies_of
+from guards.storage.local_volumes import read_local_volumes
 from guards.storage.unguarded.advice import describe_question, question_remedies
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
-from guards.storage.volumes import read_local_volumes
 from tests.guards.probes.test_unguarded import (
     ALL,
     LINSTOR,

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import Credential
-from guards.steps.supervision import _describe_mode, _why_no_remediation
+from guards.steps.remediation import describe_mode, remediation_disabled_reason
 from guards.talos.ports import NoCredential
 from tests.support.core.builders import parameters
 
@@ -42,12 +42,12 @@ OPERATOR = Credential(("os:operator",), NOW + timedelta(days=1))
 def test_remediation_requires_a_workflow_pod_a_nonzero_max_remediations_and_a_talos_credential(
     changes: dict[str, str], credential: Credential | None, why: str | None
 ) -> None:
-    assert _why_no_remediation(environment(credential), parameters(**POD | changes)) == why
+    assert remediation_disabled_reason(environment(credential), parameters(**POD | changes)) == why
 
 
 def test_step_without_a_talos_client_cannot_remediate() -> None:
     site: Any = SimpleNamespace(talos=None)
-    assert "not enabled" in str(_why_no_remediation(site, parameters(**POD)))
+    assert "not enabled" in str(remediation_disabled_reason(site, parameters(**POD)))
 
 
 @pytest.mark.parametrize(
@@ -62,4 +62,4 @@ def test_step_without_a_talos_client_cannot_remediate() -> None:
 def test_first_log_line_states_how_many_reboots_or_deletes_the_step_may_perform(
     changes: dict[str, str], only_watches: str | None, said: str
 ) -> None:
-    assert _describe_mode(parameters(**POD | changes), only_watches) == said
+    assert describe_mode(parameters(**POD | changes), only_watches) == said

@@ -18,7 +18,7 @@ from guards.shared.remedies import safe_remedy
 from guards.shared.storage import ACCESS_ARGUMENT, encode_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
-from guards.storage import pod, trial
+from guards.storage import pod, step_runner, trial
 from guards.storage.accounts import WorkloadClientFactory
 from guards.storage.profile import StepProfile, StorageProfile
 from guards.storage.steps import Refused, StepContext
@@ -64,8 +64,8 @@ class Workload(Source):
 @pytest.fixture
 def workload(tmp_path, monkeypatch):
     with closing(Workload(tmp_path)) as server:
-        monkeypatch.setattr(pod, "load_storage_profile", lambda entry: PROFILE)
-        monkeypatch.setattr(pod, "load_storage_system", lambda entry: server.system)
+        monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
+        monkeypatch.setattr(step_runner, "load_storage_system", lambda entry: server.system)
         monkeypatch.setattr(trial, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(trial, "load_storage_system", lambda entry: server.system)
         yield server
@@ -195,8 +195,8 @@ def offline(tmp_path, monkeypatch):
     parts.sequence.return_value.run.return_value = "receipt"
     monkeypatch.setattr(WorkloadClientFactory, "open_client", Mock())
     monkeypatch.setattr(WorkloadClientFactory, "require_permissions", parts.require_permissions)
-    monkeypatch.setattr(pod, "StepSequence", parts.sequence)
-    for module in (pod, trial):
+    monkeypatch.setattr(step_runner, "StepSequence", parts.sequence)
+    for module in (step_runner, trial):
         monkeypatch.setattr(module, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(module, "require_read_only", Mock())
     encoded = base64.b64encode(

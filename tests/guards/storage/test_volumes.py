@@ -3,15 +3,8 @@
 import pytest
 
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
-from guards.storage.volumes import (
-    MAX_NAMESPACE_REQUESTS,
-    VolumeSource,
-    list_pods_in,
-    read_ephemeral_claims,
-    read_local_volumes,
-    read_node,
-    read_volume,
-)
+from guards.storage.local_volumes import read_ephemeral_claims, read_local_volumes
+from guards.storage.volumes import MAX_NAMESPACE_REQUESTS, VolumeSource, list_pods_in, read_node, read_volume
 from tests.support.storage.cloudnativepg import VOLUMES, World, on
 
 CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}

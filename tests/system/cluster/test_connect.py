@@ -21,7 +21,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import Forbidden
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.volumes import read_local_volumes
+from guards.storage.local_volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
 from tests.support.connect.sites import SCALE, check, config, hooks
 from tests.system.cluster.crds import schemaless

@@ -1,0 +1,102 @@
+"""Find the node-local PersistentVolumes: those whose data is on one Node's disks, and is lost when that is wiped.
+
+Kubernetes has no field for this. A volume counts as node-local if its node affinity selects a single Node, unless its
+driver is known to keep data elsewhere. A `local` or `hostPath` volume without such an affinity is attributed to the
+Nodes whose pods mount it.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE
+from guards.kube.api.client import Client
+from guards.kube.fields import (
+    get_list,
+    get_owner,
+    get_str,
+    require_str,
+)
+from guards.kube.ports import Object
+from guards.storage.affinity import Node, find_pinned_nodes, index_by_label
+from guards.storage.external import EXTERNAL_DRIVERS
+from guards.storage.volumes import NODE, VOLUME, Volume, list_pods_in, read_node, read_volume
+
+
+@dataclass(frozen=True, slots=True)
+class LocalVolume:
+    """A node-local volume, and the name of the Node that has its data."""
+
+    node_name: str
+    volume: Volume
+
+
+def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
+    """Return the bound node-local volumes of a cluster, by claim. Raises KubeError.
+
+    The account needs `guards.shared.workload_access.LOCAL_VOLUME_ACCESS`. Generic ephemeral volumes, which end with
+    their pod, are left out.
+    """
+    all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+    candidates = [volume for volume in all_volumes if volume.is_bound and _may_be_local(volume)]
+    if not candidates:
+        return []
+
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node) if nodes is None else nodes
+    ephemeral = read_ephemeral_claims(reader)
+    volumes = [volume for volume in candidates if volume.claim_uid not in ephemeral]
+    volume_nodes = nodes_by_volume(reader, volumes, nodes)
+
+    local: list[LocalVolume] = []
+    for volume in volumes:
+        local += (LocalVolume(node, volume) for node in volume_nodes[volume.name])
+    return sorted(local, key=lambda placement: (placement.volume.claim_key, placement.node_name))
+
+
+def _may_be_local(volume: Volume) -> bool:
+    return volume.is_local_or_host_path or bool(volume.node_affinity_terms)
+
+
+def read_ephemeral_claims(reader: Client) -> set[str]:
+    """Return the UIDs of the claims that end with their pod."""
+    uids = reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)
+    return {uid for uid in uids if uid}
+
+
+def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
+    """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
+    by_label = index_by_label(nodes)
+    affinities = {volume.node_affinity_terms for volume in volumes}
+    pinned = {terms: find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
+    volume_nodes: dict[str, set[str]] = {}
+    for volume in volumes:
+        if volume.source.driver in EXTERNAL_DRIVERS:
+            # The affinity of an external volume names a zone, which may have only one Node.
+            volume_nodes[volume.name] = set()
+        else:
+            volume_nodes[volume.name] = pinned[volume.node_affinity_terms]
+
+    # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
+    unpinned_paths = [volume for volume in volumes if volume.is_local_or_host_path and not volume_nodes[volume.name]]
+    return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
+
+
+def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
+    """Return the Nodes whose pods mount each volume, by the volume's name."""
+    namespaces = {volume.claim_key.partition("/")[0] for volume in volumes}
+    nodes_by_claim: dict[str, set[str]] = {}
+    for mounts in list_pods_in(reader, namespaces, _parse_mounts):
+        for claim, node_name in mounts:
+            nodes_by_claim.setdefault(claim, set()).add(node_name)
+    return {volume.name: nodes_by_claim.get(volume.claim_key, set()) for volume in volumes}
+
+
+def _uid_if_ephemeral(claim: Object) -> str:
+    return require_str(claim, "metadata", "uid") if get_owner(claim).kind == "Pod" else ""
+
+
+def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
+    """Return each claim of a scheduled pod, with the pod's Node."""
+    namespace = require_str(pod, "metadata", "namespace")
+    node = get_str(pod, "spec", "nodeName")
+    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in get_list(pod, "spec", "volumes"))
+    return [(f"{namespace}/{claim}", node) for claim in claims if claim and node]
