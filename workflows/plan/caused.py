@@ -52,7 +52,7 @@ def fingerprint(finding: VerifyFinding) -> FindingFingerprint:
 
 
 def _scratch_copy(tree: Tree) -> Tree:
-    """Return a copy on which rules can run without adding to the original's `skipped_check_findings` list, which `plan` prints."""
+    """Return a copy on which rules can run without adding to the original's `skipped_check_findings`."""
     scratch = copy(tree)
     scratch.skipped_check_findings = []
     return scratch

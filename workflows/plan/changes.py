@@ -26,7 +26,7 @@ from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 class ClusterKey:
     """The identity of a Cluster in a GitOps repository.
 
-    `realm` identifies the management cluster that the manifest is applied to, because two management clusters may each
+    `destination` is the management cluster that the manifest is applied to, because two management clusters may each
     have a Cluster with the same namespace and name.
     """
 

@@ -76,7 +76,8 @@ def plan(  # noqa: PLR0913
 
     Read-only. With --git it reads only files, unless you also pass --context or --kubeconfig.
     """
-    from workflows.plan.document import build_live_plan, of_files
+    from workflows.plan.document import of_files
+    from workflows.plan.live_plan import build_live_plan
 
     analysis = None
     if git:

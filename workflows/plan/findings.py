@@ -102,7 +102,7 @@ def _tree_candidates(accounting: ChangeTracer, rollouts: ChangesByCluster) -> It
 
 def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
     """Return the appliers of the pools that roll out, and of their Clusters."""
-    # A Cluster's `realm` is the destination of its applier. Two destinations may use the same names.
+    # Two destinations may use the same names.
     names = set()
     for cluster_key, changes in rollouts.items():
         names.add((cluster_key.destination, cluster_key.cluster_name))

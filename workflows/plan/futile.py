@@ -16,26 +16,20 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from guards.core.wording import join_truncated
-from guards.judge.successor import SERVER_KEYS
-from guards.kube.access import BOOTSTRAP_GROUP, SIDERO_GROUP
+from guards.kube.access import BOOTSTRAP_GROUP
 from workflows.plan.changes import ClusterKey, cluster_key_of, find_renamed_templates
 from workflows.plan.commit import PoolChange
-from workflows.verify.appliers.model import Applier
+from workflows.plan.machine_inputs import changed_input_paths, find_machine_inputs
 from workflows.verify.edits.consequences import Effect, short_field_name
 from workflows.verify.edits.effect import find_pause_field
-from workflows.verify.edits.kubeadm import find_changed_arguments
-from workflows.verify.edits.stored import comparable_spec
-from workflows.verify.edits.values import FieldPath, find_differences, value_at
+from workflows.verify.edits.values import FieldPath
 from workflows.verify.findings import VerifyFinding, make_warning
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules.changes import pair_with_base_objects
-from workflows.verify.rules.immutable_templates import find_template_edits, is_immutable
+from workflows.verify.rules.immutable_templates import find_template_edits
 from workflows.verify.rules.references import (
-    TEMPLATE_SPEC_PATH,
     TemplateReference,
     list_references,
-    list_secret_names,
-    resolve_references,
 )
 from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, ObjectChange, Tree
 
@@ -90,7 +84,10 @@ def _warn_of_ignored_field(pair: ObjectChange) -> Iterator[VerifyFinding]:
     _, pool = pair.after
     for consequence in pair.consequences:
         if consequence.effect is Effect.NOT_APPLIED:
-            text = f"{consequence.description} has changed, but its controller replaces no machine for that, and updates none"
+            text = (
+                f"{consequence.description} has changed, "
+                "but its controller replaces no machine for that, and updates none"
+            )
             yield make_warning(RULE, pool, pool.place(*consequence.field_path), text)
             return
 
@@ -101,14 +98,14 @@ def _warn_of_ignored_inputs(
     """Warn about each edited object that only new machines read, if a pool that uses it keeps its machines."""
     edits: dict[int, _Edit] = {}  # by the `id` of the edited object
     for (_, new), (_, old) in pairs:
-        if paths := _changed_paths(new, old):
+        if paths := changed_input_paths(new, old):
             edits[id(new)] = _Edit(new, paths[0])
     if not edits:
         return
 
     pools_by_input: dict[int, set[str]] = {}
     for applier, pool in idle_pools:
-        for source in _machine_inputs(after, applier, pool):
+        for source in find_machine_inputs(after, applier, pool):
             if id(source) in edits:
                 pools_by_input.setdefault(id(source), set()).add(pool.name)
 
@@ -118,60 +115,6 @@ def _warn_of_ignored_inputs(
         pool_names = join_truncated(sorted(pools))
         text = f"{short_field_name(path)} has changed, but the machines of {pool_names} stay as they are"
         yield make_warning(RULE, source, source.place(*path), f"{text}; to replace them, {remedy}")
-
-
-def _changed_paths(new: Object, old: Object) -> list[FieldPath]:
-    """Return what has changed in an object that may configure a machine when it is created, and not afterwards."""
-    paths: list[FieldPath] = []
-    if new.group == BOOTSTRAP_GROUP and not is_immutable(new):
-        new_spec = comparable_spec(new, old)
-        old_spec = comparable_spec(old)
-        for path in find_template_edits(new, old):
-            path_in_spec = path[1:]
-            # In a list of kubeadm arguments, this names the argument instead of its index.
-            for named_path in find_changed_arguments(new_spec, old_spec, path_in_spec):
-                paths.append(("spec", *named_path))
-    else:
-        for field in _fields_read_at_creation(new):
-            paths += find_differences(value_at(new.plain_data, *field), value_at(old.plain_data, *field), field)
-    return paths
-
-
-def _fields_read_at_creation(manifest: Object) -> list[FieldPath]:
-    """Return the fields of a Sidero object or a Secret that are read only when a machine is provisioned."""
-    if manifest.group == SIDERO_GROUP and manifest.kind == "Environment":
-        return [("spec",)]
-    if manifest.group == SIDERO_GROUP:
-        return [("spec", key) for key in SERVER_KEYS]
-    if manifest.kind == "Secret":
-        return [("data",), ("stringData",)]
-    return []
-
-
-def _machine_inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[Object]:
-    """Yield the objects from which a new machine of the pool is made."""
-    templates = [template for _, template in resolve_references(tree, applier, pool)]
-    yield from templates
-    for manifest in (pool, *templates):
-        for name in list_secret_names(manifest):
-            yield from _find_for_pool(tree, applier, pool, "Secret", name)
-
-        class_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name")
-        server_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name")
-        hosts = _find_for_pool(tree, applier, pool, "ServerClass", class_name)
-        hosts += _find_for_pool(tree, applier, pool, "Server", server_name)
-        for host in hosts:
-            yield host
-            # Sidero falls back to the Environment named `default`.
-            environment = host.root.text("spec", "environmentRef", "name") or "default"
-            yield from _find_for_pool(tree, applier, pool, "Environment", environment)
-
-
-def _find_for_pool(tree: Tree, applier: Applier, pool: Object, kind: str, name: str) -> list[Object]:
-    def is_match(candidate: Object) -> bool:
-        return candidate.kind == kind and may_be_same_namespace(candidate.namespace, pool.namespace)
-
-    return [match for _, match in tree.resolve_reference(applier, name, is_match)]
 
 
 def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:

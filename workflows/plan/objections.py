@@ -17,8 +17,8 @@ from workflows.live.insight import Insight, Level
 from workflows.plan import protection
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolChange, PoolReduction
+from workflows.plan.deleted_pools import deleted_pool_notices
 from workflows.plan.machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_etcd_member_notices
-from workflows.plan.removals import deleted_pool_notices
 from workflows.plan.rolling import STRATEGY_RULE_IDS, object_name_of
 from workflows.plan.versions import delayed_worker_notices
 from workflows.verify import shell

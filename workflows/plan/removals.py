@@ -13,64 +13,32 @@ it. With pruning on, the pool may be deleted. Otherwise it stays in the cluster,
 3. `_torn_down_pools`: a *teardown*, in which the pool goes with something else, such as its Namespace or its CRD.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import NamedTuple
 
-from guards.core.wording import join_truncated
-from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
-from guards.parameters import Scope
-from workflows.live.insight import Insight, Level
+from guards.kube.access import CLUSTER
 from workflows.plan.changes import ClusterKey, cluster_key_of
 from workflows.plan.commit import PoolReduction
-from workflows.plan.machines import MACHINE_KIND, is_control_plane_machine
+from workflows.plan.declared_pools import (
+    DeclaredPool,
+    PoolsByKey,
+    autoscaler_maximum,
+    declared_pools,
+    group_pools_by_cluster,
+    parse_count,
+)
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.verify.objects import AUTOSCALER_PREFIX, Object, group_pairs
-from workflows.verify.rules import pruned, teardown, topology
+from workflows.verify.objects import Object, group_pairs
+from workflows.verify.rules import pruned
 from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.rules.losses import find_teardowns
 from workflows.verify.tree import Tree
-from workflows.yamls.located import YamlNode
-
-_DEFAULT_REPLICAS = 1
-"""Cluster API's default for a pool without an autoscaler."""
-_MAX_COUNT_DIGITS = 9
-"""Every number of this length fits into `replicas`, which is a 32-bit integer."""
-
-
-class _DeclaredPool(NamedTuple):
-    """A pool as its manifest, or the topology of its Cluster, declares it."""
-
-    kind: str
-    name: str
-    scope: Scope
-    replicas: int | None
-    """None if the manifest does not determine the number."""
-
-    def deletion(self, reason: str) -> PoolReduction:
-        """Describe the deletion of the pool itself, with all its machines."""
-        return replace(self.reduction(remaining=0, reason=reason), deletes_pool=True)
-
-    def reduction(self, remaining: int | None, reason: str) -> PoolReduction:
-        """Describe the pool's reduction to `remaining` machines. None means that it is dropped, but not pruned."""
-        return PoolReduction(
-            kind=self.kind,
-            name=self.name,
-            scope=self.scope,
-            machine_count=self.replicas,
-            remaining_count=remaining,
-            reason=reason,
-        )
-
-
-PoolsByKey = dict[tuple[str, str], _DeclaredPool]
-"""Pools by their kind and name."""
 
 
 def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolReduction]]:
     """Return the pools that are scaled down or dropped between two git trees, by cluster, control plane first."""
-    pools_by_cluster = _pools_by_cluster(before)
+    pools_by_cluster = group_pools_by_cluster(before)
     deletions = [*_dropped_pools(after, before, pools_by_cluster), *_torn_down_pools(after, before, pools_by_cluster)]
     by_cluster = group_pairs([*_scale_downs(after, before), *deletions])
     for cluster_key, reductions in by_cluster.items():
@@ -80,59 +48,29 @@ def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[Poo
     return by_cluster
 
 
-def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
-    """Yield an error for the pools that are deleted as a whole."""
-    for cluster_key in sorted(reductions):
-        by_reason: dict[str, list[PoolReduction]] = {}
-        for reduction in reductions[cluster_key]:
-            if reduction.is_teardown:
-                continue  # the rule `teardown` reports it
-            may_have_machines = reduction.machine_count != 0  # None stands for an unknown number
-            is_whole_pool = reduction.deletes_pool and reduction.kind != MACHINE_KIND
-            if is_whole_pool and may_have_machines:
-                by_reason.setdefault(reduction.reason, []).append(reduction)
-
-        for deleted_pools in by_reason.values():
-            pools = join_truncated(f"{reduction.kind} {reduction.name}" for reduction in deleted_pools)
-            yield Insight(
-                level=Level.ERROR,
-                rule=teardown.RULE,
-                what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
-                impact=f"{advice_to_keep_pool(deleted_pools[0])}.",
-            )
-
-
-def advice_to_keep_pool(reduction: PoolReduction) -> str:
-    if reduction.drops_cluster:
-        return "Restore the Cluster under its old name, or delete it yourself in order to tear it down"
-    if reduction.scope is Scope.CONTROL_PLANE:
-        return "Restore the control plane under its old name, because it cannot be renamed"
-    return "Keep the pool, or scale it to 0 in steps first"
-
-
 def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield the pools that shrink or leave a topology, among the manifests that both commits have."""
     for (applier, new), (_, old) in pair_with_base_objects(after, before):
         if not pruned.has_machines(new):
             continue
-        new_pools = _declared_pools(new)
-        for key, old_pool in _declared_pools(old).items():
+        new_pools = declared_pools(new)
+        for key, old_pool in declared_pools(old).items():
             if reduction := _scale_down(new, new_pools.get(key), old_pool):
                 cluster_key = cluster_key_of(after, (applier, new))
                 yield cluster_key, replace(reduction, is_from_topology=new.is_kind(CLUSTER))
 
 
-def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
+def _scale_down(manifest: Object, new: DeclaredPool | None, old: DeclaredPool) -> PoolReduction | None:
     """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
         return old.deletion(f"removed from the topology of Cluster {manifest.name}")
 
-    remaining = new.replicas
-    if remaining is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
-        remaining = _parse_count(_autoscaler_maximum(manifest))
-    if old.replicas is None or remaining is None or remaining >= old.replicas:
+    remaining_count = new.replicas
+    if remaining_count is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
+        remaining_count = parse_count(autoscaler_maximum(manifest))
+    if old.replicas is None or remaining_count is None or remaining_count >= old.replicas:
         return None
-    return old.reduction(remaining=remaining, reason=f"replicas {old.replicas} → {remaining}")
+    return old.reduction(remaining_count=remaining_count, reason=f"replicas {old.replicas} → {remaining_count}")
 
 
 def _dropped_pools(
@@ -154,12 +92,12 @@ def _dropped_pools(
         is_cluster = manifest.is_kind(CLUSTER)
         if pruned.is_deleted_automatically(applier, manifest, pruner):
             reason = _why_deleted(applier, manifest, pruner)
-            pools = pools_by_cluster[cluster_key] if is_cluster else _declared_pools(manifest)
+            pools = pools_by_cluster[cluster_key] if is_cluster else declared_pools(manifest)
             reductions = [pool.deletion(reason) for pool in pools.values()]
         else:
             reason = _why_kept(applier, manifest, pruner)
-            pools = _declared_pools(manifest)
-            reductions = [pool.reduction(remaining=None, reason=reason) for pool in pools.values()]
+            pools = declared_pools(manifest)
+            reductions = [pool.reduction(remaining_count=None, reason=reason) for pool in pools.values()]
         for reduction in reductions:
             yield cluster_key, replace(reduction, drops_cluster=is_cluster)
 
@@ -191,53 +129,6 @@ def _torn_down_pools(
             if not pruned.has_machines(manifest):
                 continue
             cluster_key = cluster_key_of(before, (applier, manifest))
-            pools = pools_by_cluster[cluster_key] if manifest.is_kind(CLUSTER) else _declared_pools(manifest)
+            pools = pools_by_cluster[cluster_key] if manifest.is_kind(CLUSTER) else declared_pools(manifest)
             for pool in pools.values():
                 yield cluster_key, replace(pool.deletion(reason), is_teardown=True)
-
-
-def _pools_by_cluster(tree: Tree) -> dict[ClusterKey, PoolsByKey]:
-    pools_by_cluster: dict[ClusterKey, PoolsByKey] = {}
-    for applier, manifest in tree.checked_objects:
-        if pruned.has_machines(manifest):
-            cluster_key = cluster_key_of(tree, (applier, manifest))
-            pools_by_cluster.setdefault(cluster_key, {}).update(_declared_pools(manifest))
-    return pools_by_cluster
-
-
-def _declared_pools(manifest: Object) -> PoolsByKey:
-    """Return the pools that an object defines: itself, or those in a Cluster's topology."""
-    if manifest.is_kind(CLUSTER):
-        return {(pool.kind, pool.name): pool for pool in _topology_pools(manifest)}
-
-    is_control_plane = manifest.group == CONTROL_PLANE_GROUP or is_control_plane_machine(manifest)
-    scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
-    default = None if _autoscaler_maximum(manifest) else _DEFAULT_REPLICAS
-    replicas = _parse_count(manifest.root.at("spec", "replicas"), default)
-    return {(manifest.kind, manifest.name): _DeclaredPool(manifest.kind, manifest.name, scope, replicas)}
-
-
-def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
-    spec = cluster.root.at(*topology.TOPOLOGY_PATH)
-    if not spec:
-        return
-    replicas = _parse_count(spec.at("controlPlane", "replicas"))
-    yield _DeclaredPool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas)
-    for kind, field in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
-        for entry in spec.items("workers", field):
-            name = f"{cluster.name}-{entry.text('name')}"
-            yield _DeclaredPool(kind, name, Scope.WORKERS, replicas=_parse_count(entry.at("replicas")))
-
-
-def _autoscaler_maximum(manifest: Object) -> YamlNode | None:
-    return manifest.annotation_node(f"{AUTOSCALER_PREFIX}-max-size")
-
-
-def _parse_count(node: YamlNode | None, default: int | None = None) -> int | None:
-    """Return the node's whole number, `default` if the node is absent, or None for a value such as `${COUNT}`."""
-    if node is None:
-        return default
-    text = node.text()
-    if text.isdecimal() and len(text) <= _MAX_COUNT_DIGITS:
-        return int(text)
-    return None

@@ -17,7 +17,8 @@ from workflows.live.mode import DetectedMode
 from workflows.live.progress import PoolTimings, Source
 from workflows.live.time_left import estimate_time_left
 from workflows.plan.ahead import preview_run
-from workflows.plan.document import build_live_plan, of_files
+from workflows.plan.document import of_files
+from workflows.plan.live_plan import build_live_plan
 from workflows.plan.markdown import render_markdown
 
 WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"

@@ -14,7 +14,8 @@ from tests.support.verify.trees import CLUSTER, KUSTOMIZED, compared, newer, rul
 from workflows import template
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
-from workflows.plan.document import build_live_plan, of_files
+from workflows.plan.document import of_files
+from workflows.plan.live_plan import build_live_plan
 from workflows.site import Site
 from workflows.verify.rules.pools import check_pools
 

@@ -15,7 +15,9 @@ from workflows.live.mode import DetectedMode
 from workflows.plan import protection
 from workflows.plan.ahead import preview_run
 from workflows.plan.commit import PoolReduction
-from workflows.plan.document import Commits, Plan, build_live_plan, of_files
+from workflows.plan.document import of_files
+from workflows.plan.live_plan import build_live_plan
+from workflows.plan.model import Commits, Plan
 from workflows.site.clusters import Exempt
 
 

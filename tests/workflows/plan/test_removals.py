@@ -24,7 +24,9 @@ from tests.support.verify import topology
 from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, newer
 from workflows.plan.ahead import preview_run
-from workflows.plan.document import Commits, Plan, build_live_plan, of_files
+from workflows.plan.document import of_files
+from workflows.plan.live_plan import build_live_plan
+from workflows.plan.model import Commits, Plan
 from workflows.plan.range_analysis import RangeAnalysis
 from workflows.plan.screen import format_replacement_order
 from workflows.plan.summaries import format_headline
