@@ -44,7 +44,7 @@ from workflows.manifests.expressions import (
 from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolate_hera_context
 from workflows.manifests.metadata import DRILL_ACCOUNT, PART_OF_LABELS, RUNNER_ACCOUNT, Manifest
 from workflows.manifests.pinning import UNLIMITED_DURATION
-from workflows.manifests.scopes import DECISION_OUTPUT, RESTARTED_INPUT
+from workflows.manifests.waiting import DECISION_OUTPUT, RESTARTED_INPUT
 from workflows.site import Site
 from workflows.site.model import as_exportable_site
 

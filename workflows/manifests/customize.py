@@ -10,11 +10,11 @@ from typing import cast
 from guards.shared.text import did_you_mean, printable, short_repr
 from workflows.manifests.customize_rules import find_unsafe_changes
 from workflows.manifests.differences import find_differing_paths
-from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.isolated import WorkflowTemplate
 from workflows.manifests.key_order import copy_key_order
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserCodeLoader
+from workflows.manifests.user_code_error import UserCodeError
 from workflows.site import Site, SiteError
 
 _MAX_ERROR_CHARS = 400

@@ -5,8 +5,8 @@ stores its kubeconfig in the hook's Secret under the key NAMESPACE.CLUSTER. This
 """
 
 from guards.shared.hooks import Phase
-from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.user_code_error import UserCodeError
 from workflows.site.hooks import Hook
 
 KUBECONFIG_VOLUME = "workload-kubeconfig"

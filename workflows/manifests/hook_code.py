@@ -21,10 +21,12 @@ from hera.workflows import Artifact, InlineScriptConstructor, Parameter, RunnerS
 from hera.workflows.io._io_mixins import InputMixin, OutputMixin
 
 from workflows.manifests.hook_imports import require_importable
-from workflows.manifests.hook_source import UserCodeError, build_hook_program, resolve_annotation
+from workflows.manifests.hook_signature import resolve_annotation
+from workflows.manifests.hook_source import build_hook_program
 from workflows.manifests.isolated import isolate_hera_context
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserCodeLoader
+from workflows.manifests.user_code_error import UserCodeError
 from workflows.site.hooks import Hook
 
 _NO_RUNNER_MESSAGE = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"

@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from workflows.manifests import step_image
-from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.import_needs import HOOK_WRAPPER, ImportNeed, collect_requirement_levels
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.user_code_error import UserCodeError
 
 CUSTOM_IMAGE_ADVICE = "name an image that has it with @script(image=...)"
 UNDEFINED_NAME_ADVICE = "add the import inside the function, or correct the name"

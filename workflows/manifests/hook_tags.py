@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from guards.kube.fields import get_list
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.text import did_you_mean
-from workflows.manifests.hook_source import UserCodeError
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.user_code_error import UserCodeError
 from workflows.site.hooks import Hook
 
 _TAG = re.compile(r"\{\{ *(.*?) *\}\}")

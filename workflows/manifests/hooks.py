@@ -9,12 +9,10 @@ as base64:
 Argo skips the step of each hook that the call does not name.
 """
 
-import re
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from itertools import chain
 
 from guards.shared.hooks import CALL_PARAMETER, Phase
-from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE, VERDICT_TEMPLATE
 from workflows.manifests.expressions import expression_tag
 from workflows.manifests.hook_code import PythonHookLoader
 from workflows.manifests.hook_template import ENCODED_VALUES_INPUT, build_hook_template
@@ -28,8 +26,6 @@ DECODED_CALL = (
     f"fromJSON(inputs.parameters.{CALL_PARAMETER} == '' ? '{{}}' : fromBase64(inputs.parameters.{CALL_PARAMETER}))"
 )
 """Argo expression that decodes the input parameter listing the hooks to run and their values."""
-_TRIAL_TEMPLATE_NAME = re.compile(rf"{TRY_TEMPLATE}-|({TRY_TEMPLATE}|{TRIALS_TEMPLATE}|{VERDICT_TEMPLATE})$")
-"""Matches the names of the trials: the templates that try the hooks before a machine depends on them."""
 
 
 def build_templates(site: Site) -> list[Manifest]:
@@ -73,45 +69,6 @@ def workflow_fields(site: Site) -> Manifest:
     if timeouts:
         fields["templateDefaults"] = {"activeDeadlineSeconds": max(timeouts)}
     return fields
-
-
-def strip_python_hooks(site: Site, template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate with the templates and arguments of Python hooks emptied, and their trials removed.
-
-    `doctor` can then compare two WorkflowTemplates without importing the hook files. The templates are sorted by name,
-    because their order has no effect and differs between releases.
-    """
-    python_hooks: set[str] = set()
-    for phase in Phase:
-        for hook in site.hooks_in(phase):
-            if hook.python is not None:
-                python_hooks.add(phase.template_of(hook.name))
-
-    stripped_templates = []
-    for step_template in template["spec"].get("templates", []):
-        if python_hooks and _TRIAL_TEMPLATE_NAME.match(step_template.get("name", "")):
-            continue
-        stripped_templates.append(_strip_hooks(step_template, python_hooks))
-    stripped_templates.sort(key=lambda step_template: step_template.get("name", ""))
-    return template | {"spec": template["spec"] | {"templates": stripped_templates}}
-
-
-def _strip_hooks(template: Manifest, hook_names: Collection[str]) -> Manifest:
-    """Reduce the template of a listed hook to its name. In other templates, drop the arguments for those hooks."""
-    if template.get("name") in hook_names:
-        return {"name": template["name"]}
-    if "steps" not in template:
-        return template
-    groups = []
-    for group in template["steps"]:
-        groups.append([_strip_hook_arguments(step, hook_names) for step in group])
-    return template | {"steps": groups}
-
-
-def _strip_hook_arguments(step: Manifest, hook_names: Collection[str]) -> Manifest:
-    if step.get("template") in hook_names:
-        return step | {"arguments": {}}
-    return step
 
 
 def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:

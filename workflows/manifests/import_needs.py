@@ -6,9 +6,9 @@
     with suppress(ImportError):
         import yaml          # OPTIONAL
 
-`collect_requirement_levels` walks down the tree. Each step from a node to its child can lower the need (`_need_of_child`), and none
-can raise it. A function's body counts as a branch, unless the block that defines the function also calls it
-unconditionally. The same walk rates the use of an undefined name.
+`collect_requirement_levels` walks down the tree. Each step from a node to its child can lower the need
+(`_need_of_child`), and none can raise it. A function's body counts as a branch, unless the block that defines the
+function also calls it unconditionally. The same walk rates the use of an undefined name.
 """
 
 import ast

@@ -1,8 +1,6 @@
 """The names and PromQL queries that the alerts and the dashboard share."""
 
-from guards.shared.naming import (
-    lease_name,
-)
+from guards.shared.naming import lease_name
 
 NAME = "capi-rollout"
 ARGO_PREFIX = "argo_workflows_"

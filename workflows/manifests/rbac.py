@@ -3,7 +3,7 @@
 No rule uses a wildcard or grants access to Secrets. There is one Role per namespace that holds Clusters, one in the run
 namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
 
-`list_bound_roles` decides who may do what, and `build` turns its result into manifests. A ServiceAccount is generated
+`list_bound_roles` decides who may do what, and `build_manifests` renders its result. A ServiceAccount is generated
 only if some Role is bound to it. The accounts are:
 
 - *runner*: the steps of a run that never reboot or delete a stuck machine.

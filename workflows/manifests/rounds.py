@@ -13,12 +13,6 @@ round's fields joined into one string, or `none` if no round follows. It is empt
 after a failure.
 
 All templates pass on two more inputs: `scope`, and `id`, which identifies the sequence that a round belongs to.
-
-Within a round, one template splits that string into fields, and calls the machine's template. Its steps are:
-
-1. the `beforeRollout` and `beforeMachine` hooks, if any are due;
-2. the pod `replace`, which waits until `afterMachine` hooks are due or the following round begins;
-3. if those hooks are due, the hooks and then the pod `available`, which waits for the following round.
 """
 
 from itertools import pairwise
@@ -26,18 +20,13 @@ from string import ascii_lowercase
 
 from hera.workflows.parameter import Parameter
 
-from guards.shared.hooks import CALL_PARAMETER, Phase
 from guards.shared.stages import (
-    MACHINE_TEMPLATE,
     NEXT_ROUND_TEMPLATE,
     NO_ROUND,
     NUMBER_INPUT,
     ROUND,
     ROUND_FIELDS,
-    ROUND_SEPARATOR,
     ROUNDS_TEMPLATE,
-    STAGE_TEMPLATE,
-    Stage,
 )
 from workflows.manifests.expressions import (
     CONTINUE_ON_FAILURE,
@@ -47,13 +36,15 @@ from workflows.manifests.expressions import (
     required_inputs,
     step_output,
 )
-from workflows.manifests.isolated import Script, Step, Steps
-from workflows.manifests.steps import (
-    FIXED_STEP_INPUTS,
-    INITIAL_PROGRESS,
-    STEP_RETRY_STRATEGY,
-    build_guards_script,
-    file_output,
+from workflows.manifests.isolated import Step, Steps
+from workflows.manifests.single_round import (
+    BEFORE_PHASES,
+    ROUND_INPUT,
+    build_polling_pod,
+    build_round_template,
+    hook_fields,
+    pod_arguments,
+    round_field_tag,
 )
 from workflows.site import Site
 
@@ -65,9 +56,6 @@ MAX_BATCH_DEPTH = 12
 Argo allows 100 nested calls, of which a run's suspensions may take half. A batch calls itself twice, so these levels
 hold 4,095 batches, more than fit into a Workflow.
 """
-
-_BEFORE_PHASES = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
-_ROUND_INPUT = f"inputs.parameters.{ROUND}"
 _ROUND_STEPS = [f"{ROUND}-{letter}" for letter in ascii_lowercase[:ROUNDS_PER_BATCH]]
 _MORE_STEP = "more"
 _REST_STEP = "rest"
@@ -96,9 +84,9 @@ def build_rounds_template(site: Site) -> Steps:
     It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
     a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    output_fields = [name for name in ROUND_FIELDS if name not in _hook_fields(*_BEFORE_PHASES)]
-    next_pod = _build_polling_pod(site, NEXT_ROUND_TEMPLATE, output_fields)
-    single_round = _build_round_template(site)
+    output_fields = [name for name in ROUND_FIELDS if name not in hook_fields(*BEFORE_PHASES)]
+    next_pod = build_polling_pod(site, NEXT_ROUND_TEMPLATE, output_fields)
+    single_round = build_round_template(site)
     optional_inputs = [
         Parameter(name=ROUND, default=""),
         Parameter(name="levels", default=str(MAX_BATCH_DEPTH)),  # counts down in each nested batch
@@ -108,13 +96,13 @@ def build_rounds_template(site: Site) -> Steps:
         Step(
             name=NEXT_ROUND_TEMPLATE,
             template=next_pod,
-            arguments=_pod_arguments(round_number="0"),
-            when=expression_tag(f"{_ROUND_INPUT} == ''"),
+            arguments=pod_arguments(round_number="0"),
+            when=expression_tag(f"{ROUND_INPUT} == ''"),
             continue_on=CONTINUE_ON_FAILURE,
         )
 
         # The first step gets its round from the caller or from `next`, and each later step from the step before it.
-        first_round = f"{_ROUND_INPUT} != '' ? {_ROUND_INPUT} : ({step_output(NEXT_ROUND_TEMPLATE, ROUND)})"
+        first_round = f"{ROUND_INPUT} != '' ? {ROUND_INPUT} : ({step_output(NEXT_ROUND_TEMPLATE, ROUND)})"
         _add_round(_ROUND_STEPS[0], single_round, first_round)
         for previous, name in pairwise(_ROUND_STEPS):
             _add_round(name, single_round, step_output(previous, ROUND))
@@ -136,7 +124,7 @@ def _add_round(name: str, template: Steps, round_expression: str) -> None:
         template=template,
         arguments={
             ROUND: expression_tag(round_expression),
-            "position": _round_field_tag(round_expression, NUMBER_INPUT),
+            "position": round_field_tag(round_expression, NUMBER_INPUT),
             **forward_inputs("id", "scope"),
         },
         when=expression_tag(f"({round_expression}) not in ['', '{NO_ROUND}']"),
@@ -153,111 +141,4 @@ def _add_nested_batch(name: str, next_round: str, when: str) -> None:
         arguments=arguments | forward_inputs("id", "scope"),
         when=expression_tag(when),
         continue_on=CONTINUE_ON_FAILURE,
-    )
-
-
-def _unless_skipped(step: str, value: str, otherwise: str) -> str:
-    """Return an Argo expression that gives `value` if the step has run, and `otherwise` if it was skipped."""
-    # Argo evaluates an expression once before any step has run. With `?.status`, that early evaluation would succeed,
-    # although the step's status is still unknown.
-    return f"steps['{step}'].status != 'Skipped' ? ({value}) : ({otherwise})"
-
-
-def _round_field_tag(round_expression: str, name: str) -> str:
-    """Return an Argo tag that extracts one field from the round that the expression `round_expression` gives."""
-    return expression_tag(f"sprig.splitList('{ROUND_SEPARATOR}', {round_expression})[{ROUND_FIELDS.index(name)}]")
-
-
-def _hook_fields(*phases: Phase) -> list[str]:
-    """Return the names of the fields that say which hooks of these phases are due."""
-    return [phase.template for phase in phases]
-
-
-def _build_round_template(site: Site) -> Steps:
-    """Return the template that splits a round into its fields, and passes them to the machine's template."""
-    phases_without_hooks = [phase for phase in _BEFORE_PHASES if not site.hooks_in(phase)]
-    unused_fields = _hook_fields(*phases_without_hooks)
-    fields = [name for name in ROUND_FIELDS if name not in unused_fields]
-    machine = _build_machine_template(site, fields)
-    with Steps(
-        name=ROUND,
-        inputs=required_inputs("position", ROUND, "id", "scope"),
-        outputs=expression_outputs(round=step_output(MACHINE_TEMPLATE, ROUND)),
-        title="round-{{inputs.parameters.position}}",
-    ) as single_round:
-        arguments = {name: _round_field_tag(_ROUND_INPUT, name) for name in fields}
-        arguments |= forward_inputs("id", "scope")
-        Step(name=MACHINE_TEMPLATE, template=machine, arguments=arguments)
-    return single_round
-
-
-def _build_machine_template(site: Site, fields: list[str]) -> Steps:
-    """Return the template of one machine's hooks and pods. Only `afterMachine` hooks make a second pod necessary."""
-    has_after_hooks = bool(site.hooks_in(Phase.AFTER_MACHINE))
-    output_fields = _hook_fields(Phase.AFTER_MACHINE) if has_after_hooks else []
-    pod = _build_polling_pod(site, STAGE_TEMPLATE, output_fields, title="{{inputs.parameters.stage}}")
-
-    next_round = step_output(Stage.REPLACE, ROUND)
-    if has_after_hooks:
-        next_round = _unless_skipped(Stage.AVAILABLE, step_output(Stage.AVAILABLE, ROUND), next_round)
-    with Steps(
-        name=MACHINE_TEMPLATE,
-        inputs=required_inputs(*fields, "id", "scope"),
-        outputs=expression_outputs(round=next_round),
-        title="{{inputs.parameters.machine}}",
-    ) as machine:
-        for phase in filter(site.hooks_in, _BEFORE_PHASES):
-            _add_hooks(phase, f"inputs.parameters['{phase.template}']")
-        _add_stage(pod, Stage.REPLACE)
-        if has_after_hooks:
-            after_call = step_output(Stage.REPLACE, Phase.AFTER_MACHINE.template)
-            _add_hooks(Phase.AFTER_MACHINE, after_call)
-            _add_stage(pod, Stage.AVAILABLE, when=_hooks_are_due(after_call))
-    return machine
-
-
-def _add_stage(pod: Script, stage: Stage, when: str | None = None) -> None:
-    arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER_INPUT}}}}}")}
-    Step(name=str(stage), template=pod, arguments=arguments, when=when)
-
-
-def _add_hooks(phase: Phase, call: str) -> None:
-    """Add the step that runs a phase's hooks. `call` is the Argo expression for their input."""
-    Step(
-        name=phase.template,
-        template=phase.template,
-        arguments={CALL_PARAMETER: expression_tag(call)},
-        when=_hooks_are_due(call),
-    )
-
-
-def _hooks_are_due(call: str) -> str:
-    return expression_tag(f"({call}) != ''")
-
-
-def _pod_arguments(round_number: str) -> dict[str, str]:
-    return {"round": round_number, "sequence": "{{inputs.parameters.id}}", **forward_inputs("scope")}
-
-
-def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
-    """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
-    cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed_values = cluster | FIXED_STEP_INPUTS
-    fixed_values["chained"] = "true"  # the pod waits until hooks are due or the following round begins
-    fixed_inputs = [Parameter(name=key, value=value) for key, value in fixed_values.items()]
-
-    caller_inputs = required_inputs("round", "sequence", "scope")
-    if name == STAGE_TEMPLATE:
-        caller_inputs += required_inputs("stage")
-
-    pod_outputs = [file_output(result, default="") for result in (*results, ROUND)]
-    return build_guards_script(
-        site,
-        ROUND,
-        [*caller_inputs, *fixed_inputs],
-        name=name,
-        title=title,
-        outputs=pod_outputs,
-        retry_strategy=STEP_RETRY_STRATEGY,
-        **INITIAL_PROGRESS,
     )

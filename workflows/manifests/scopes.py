@@ -38,16 +38,8 @@ from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.semaphore import ENFORCED_OUTPUT, QUEUE_TEMPLATE, SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from guards.shared.stages import ROUNDS_TEMPLATE
 from guards.shared.suspension import (
-    APPROVAL_TEMPLATE,
     CONTINUE_STEP,
-    INDEFINITE,
-    KEY_OUTPUT,
-    REASON_OUTPUT,
-    RELEASED_OUTPUT,
-    SUSPEND_OUTPUT,
-    TITLE_OUTPUT,
     WAIT_STEP,
-    WAITING_TEMPLATE,
 )
 from workflows.manifests.expressions import (
     all_of,
@@ -57,7 +49,7 @@ from workflows.manifests.expressions import (
     required_inputs,
     step_output,
 )
-from workflows.manifests.isolated import Script, Step, Steps, Suspend
+from workflows.manifests.isolated import Script, Step, Steps
 from workflows.manifests.rounds import build_rounds_template
 from workflows.manifests.steps import (
     INITIAL_PROGRESS,
@@ -66,12 +58,9 @@ from workflows.manifests.steps import (
     summary_output,
     timeline_output,
 )
+from workflows.manifests.template_fields import input_tag
+from workflows.manifests.waiting import DECISION_OUTPUT, RESTARTED_INPUT, add_wait_and_restart, build_wait_template
 from workflows.site import Site
-
-RESTARTED_INPUT = "again"
-"""The input that is true if a scope's template restarts after a wait, such as for an approval."""
-DECISION_OUTPUT = "decision"
-"""The output that tells the Workflow whether to continue the rollout. The value `roll` means yes."""
 
 
 @dataclass(frozen=True)
@@ -118,7 +107,7 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
     shared = SharedTemplates(
         preflight=preflight_template,
         round_steps=build_rounds_template(site),
-        wait_steps=_build_wait_template(site) if site.suspends else None,
+        wait_steps=build_wait_template(site) if site.suspends else None,
     )
     return [_build_scope_template(site, template, shared) for template in supervisors]
 
@@ -155,27 +144,8 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
                 Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
 
         if shared.wait_steps:
-            _add_wait_and_restart(shared.wait_steps, supervision_step, scope_template=name)
+            add_wait_and_restart(shared.wait_steps, supervision_step, scope_template=name)
     return roll
-
-
-def _add_wait_and_restart(waiting: Steps, supervision_step: str, scope_template: str) -> None:
-    """Add a step that waits if the supervisor has asked for it, and a step that then calls `scope_template` again."""
-    request = {key: expression_tag(step_output(supervision_step, key)) for key in suspension.SUSPENSION_OUTPUTS}
-    Step(
-        name=WAIT_STEP,
-        template=waiting,
-        arguments=request | {"id": f"{{{{steps.{supervision_step}.id}}}}"},
-        when=expression_tag(f"({step_output(supervision_step, SUSPEND_OUTPUT)}) != ''"),
-    )
-
-    wait_decision = step_output(WAIT_STEP, DECISION_OUTPUT)
-    Step(
-        name=CONTINUE_STEP,
-        template=scope_template,
-        arguments=forward_inputs(ENFORCED_OUTPUT) | {RESTARTED_INPUT: "true"},
-        when=expression_tag(f"steps.{WAIT_STEP}.status == 'Succeeded' && ({wait_decision}) == 'roll'"),
-    )
 
 
 def _mode_condition(site: Site, *, enforced: bool) -> str | None:
@@ -183,7 +153,7 @@ def _mode_condition(site: Site, *, enforced: bool) -> str | None:
     if not site.max_concurrent_clusters:
         return None
     comparison = "!=" if enforced else "=="
-    return f"'{_input_tag(ENFORCED_OUTPUT)}' {comparison} '0'"  # 0 is watch mode
+    return f"'{input_tag(ENFORCED_OUTPUT)}' {comparison} '0'"  # 0 is watch mode
 
 
 def _decision_expression(*steps: str) -> str:
@@ -223,7 +193,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
     ) as supervision:
         if repeats_preflight:
             # With a queue it always runs, because any run may have waited for the semaphore.
-            Step(name="preflight", template=shared.preflight, when=None if has_queue else _input_tag(RESTARTED_INPUT))
+            Step(name="preflight", template=shared.preflight, when=None if has_queue else input_tag(RESTARTED_INPUT))
             may_roll = f"({decision}) == 'roll'"
             _add_supervisor_and_rounds(supervision, supervisor, shared.round_steps, "{{steps.preflight.id}}", may_roll)
         else:
@@ -244,56 +214,6 @@ def _add_supervisor_and_rounds(
         )
 
 
-def _input_tag(name: str) -> str:
-    return "{{inputs.parameters." + name + "}}"
-
-
 def _build_semaphore() -> models.Synchronization:
     limit = models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
     return models.Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=limit)])
-
-
-def _build_wait_template(site: Site) -> Steps:
-    """Return the Argo template for a run that is waiting, for example for an approval.
-
-    It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
-
-    If the approval is no longer needed, the pod sets a global output that changes the Suspend step's `duration` to
-    zero. It cannot resume that step directly, because pods may not modify the Workflow. The output must equal
-    this wait's `id`, the Argo ID of the step that asked for it, so that the release of one wait does not end the next.
-    """
-    release_output = file_output(RELEASED_OUTPUT, default="")
-    release_output.global_name = RELEASED_OUTPUT
-    watch = build_step_template(
-        site,
-        WAIT_STEP,
-        file_output(DECISION_OUTPUT, default="unknown"),
-        release_output,
-        summary_output(),
-        timeline_output(),
-        runs_checks=True,
-        **INITIAL_PROGRESS,
-    )
-    approval = Suspend(
-        name=APPROVAL_TEMPLATE,
-        inputs=required_inputs(REASON_OUTPUT, KEY_OUTPUT, "run", "id"),
-        duration=expression_tag(f"workflow.outputs?.parameters?.{RELEASED_OUTPUT} == inputs.parameters.id ? '0s' : ''"),
-    )
-
-    with (
-        Steps(
-            name=WAITING_TEMPLATE,
-            inputs=required_inputs(*suspension.SUSPENSION_OUTPUTS, "id"),
-            outputs=expression_outputs(decision=step_output("watch", DECISION_OUTPUT)),
-            title=_input_tag(TITLE_OUTPUT),
-        ) as wait,
-        wait.parallel(),
-    ):
-        Step(name="watch", template=watch)
-        Step(
-            name=APPROVAL_TEMPLATE,
-            template=approval,
-            arguments=forward_inputs(REASON_OUTPUT, KEY_OUTPUT, "id") | {"run": "{{workflow.uid}}"},
-            when=f"'{_input_tag(SUSPEND_OUTPUT)}' == '{INDEFINITE}'",
-        )
-    return wait

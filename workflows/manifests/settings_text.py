@@ -1,39 +1,25 @@
 """Write the per-cluster settings as block-style YAML, for the steps' `siteValues` input. `guards.flags` parses it.
 
-The text is ASCII without trailing spaces, so that the exported file can hold it as a literal block. `{{` and `$` are
-escaped, because Argo, kubelet and Flux would treat them as variables. PyYAML cannot escape them, so this module writes
-the YAML itself.
-
 The document has one entry with the defaults, and one for each cluster that has settings of its own:
 
     default/homelab:
       enforce: "true"
       workerOrder: storage,gpu
+
+The parameter `canary` holds the config keys `soak` and `approval` of each pool.
 """
 
 import json
-import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from functools import lru_cache
 from typing import Any
 
 from pydantic.alias_generators import to_camel
 
 from guards.shared.site_values import ALL_POOLS_KEY, DEFAULTS_KEY
-from workflows.yamls.plain import is_safe_unquoted
+from workflows.manifests.block_yaml import Verbatim, format_block, format_scalar
 
-_UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
-"""Matches a character that must be escaped: the first brace of `{{`, a `$`, or one outside printable ASCII."""
-_UNSAFE_IN_BLOCK = r"\{\{|\$|[^\x20-\x7e\n]"
-"""The same for a literal block, which may also hold line breaks."""
-_FRAGILE_WHITESPACE = r"^\s| \n| \Z|\n\n\Z"
-"""Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
-_ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
 _CANARY_COMMENT = "# canary holds the keys soak and approval of the config file.\n"
-
-
-class _Verbatim(str):
-    """A string that is written to the YAML output without quoting or escaping: an anchored scalar, or an alias."""
 
 
 def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] = ()) -> str:
@@ -51,7 +37,7 @@ def format_settings(values: Mapping[str, Mapping[str, str]], same_soak: Collecti
 
     _share_soak_time([settings for cluster, settings in document.items() if cluster in same_soak])
 
-    text = "".join(f"{line}\n" for line in _format_block(document))
+    text = "".join(f"{line}\n" for line in format_block(document))
     if any("canary" in settings for settings in document.values()):
         return _CANARY_COMMENT + text
     return text
@@ -62,9 +48,9 @@ def _share_soak_time(clusters: list[dict[str, Any]]) -> None:
     canary_settings = [settings["canary"][DEFAULTS_KEY] for settings in clusters if "canary" in settings]
     if len(canary_settings) > 1:
         first, *remaining = canary_settings
-        first["soak"] = _Verbatim(f"&soak {_format_scalar(first['soak'])}")
+        first["soak"] = Verbatim(f"&soak {format_scalar(first['soak'])}")
         for canary in remaining:
-            canary["soak"] = _Verbatim("*soak")
+            canary["soak"] = Verbatim("*soak")
 
 
 def _parse_parameter(name: str, text: str) -> Any:
@@ -100,67 +86,3 @@ _to_camel_case = lru_cache(64)(to_camel)
 
 def _with_camel_case_keys(mapping: dict[str, Any]) -> dict[str, Any]:
     return {_to_camel_case(key): value for key, value in mapping.items()}
-
-
-def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
-    """Yield the lines of a mapping or a list in block style."""
-    if isinstance(collection, dict):
-        for key, value in collection.items():
-            yield from _format_entry(f"{_format_scalar(key)}:", value)
-    else:
-        for value in collection:
-            yield from _format_list_item(value)
-
-
-def _format_list_item(value: object) -> list[str]:
-    if value and isinstance(value, dict | list):
-        first_line, *other_lines = _format_block(value)
-        return [f"- {first_line}", *_indent(other_lines)]
-    return _format_entry("-", value)
-
-
-def _format_entry(prefix: str, value: object) -> list[str]:
-    """Return the lines of a value that follows `KEY:` or a dash."""
-    if value and isinstance(value, dict | list):
-        return [prefix, *_indent(_format_block(value))]
-    if isinstance(value, str) and _can_be_literal_block(value):
-        indicator = "|" if value.endswith("\n") else "|-"
-        return [f"{prefix} {indicator}", *_indent(value.splitlines())]
-    return [f"{prefix} {_format_inline_value(value)}"]
-
-
-def _indent(lines: Iterable[str]) -> list[str]:
-    return [f"  {line}" if line else "" for line in lines]
-
-
-def _format_inline_value(value: object) -> str:
-    if isinstance(value, _Verbatim):
-        return value
-    if type(value) is str:
-        return _format_scalar(value)
-    return json.dumps(value)  # a number, a boolean, null or an empty collection
-
-
-def _can_be_literal_block(text: str) -> bool:
-    """Return whether a text has several lines, and can be a literal block, in which nothing can be escaped."""
-    if re.search(_FRAGILE_WHITESPACE, text) or re.search(_UNSAFE_IN_BLOCK, text):
-        return False
-    return "\n" in text
-
-
-@lru_cache(4096)
-def _format_scalar(text: str) -> str:
-    """Return a string as a YAML scalar: plain if possible, and in double quotes if it needs escapes."""
-    if is_safe_unquoted(text):
-        return text
-    if re.search(r'["\\]', text) and not re.search(_UNSAFE_CHARACTER, text):
-        return "'" + text.replace("'", "''") + "'"
-    return '"' + re.sub(rf'["\\]|{_UNSAFE_CHARACTER}', _escape, text) + '"'
-
-
-def _escape(match: re.Match[str]) -> str:
-    character = match[0]
-    if character in _ESCAPES:
-        return _ESCAPES[character]
-    code = ord(character)
-    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"

@@ -14,7 +14,7 @@ from hera.shared import global_config
 
 from guards.shared.files import read_limited
 from guards.shared.text import did_you_mean, printable
-from workflows.manifests.hook_source import UserCodeError
+from workflows.manifests.user_code_error import UserCodeError
 
 _USER_CODE_LOCK = RLock()
 _MAX_ERROR_CHARS = 400

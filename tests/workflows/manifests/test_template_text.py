@@ -20,8 +20,8 @@ from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
 from tests.workflows.manifests.reading import names, part, texts
 from workflows import Site, export, template
 from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE
-from workflows.manifests import hooks
 from workflows.manifests.captions import header_comment_lines
+from workflows.manifests.hook_stripping import strip_python_hooks
 from workflows.manifests.template_text import format_workflow_template
 from workflows.yamls import plain
 from workflows.yamls.reading import parse_documents
@@ -224,4 +224,4 @@ def test_kustomize_replaces_each_aliased_image_and_patches_only_the_named_templa
 def test_doctor_compares_templates_in_any_order(site: Site) -> None:
     exported = template.build(site)
     earlier = exported | {"spec": exported["spec"] | {"templates": exported["spec"]["templates"][::-1]}}
-    assert hooks.strip_python_hooks(site, earlier) == hooks.strip_python_hooks(site, exported)
+    assert strip_python_hooks(site, earlier) == strip_python_hooks(site, exported)

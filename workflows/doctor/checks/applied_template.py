@@ -11,8 +11,8 @@ from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.manifests import hooks
 from workflows.manifests.differences import find_differing_paths
+from workflows.manifests.hook_stripping import strip_python_hooks
 from workflows.submission.workflow import APPLY_COMMAND
 
 
@@ -25,8 +25,8 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
         return
 
     # `doctor` avoids importing the user's code, so it cannot compare the templates of Python hooks.
-    applied = hooks.strip_python_hooks(facts.site, applied)
-    exported = hooks.strip_python_hooks(facts.site, exported)
+    applied = strip_python_hooks(facts.site, applied)
+    exported = strip_python_hooks(facts.site, exported)
     if _parameter_signatures(applied) != _parameter_signatures(exported):
         yield failure_row(
             f"{describe_object(applied)} has different parameters: it is from another rollout.yaml or another release",

@@ -10,7 +10,7 @@ from guards.kube.ports import Object
 from workflows.doctor.expected import HookTemplate, referenced_templates
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.manifests.hook_template import find_service_accounts
+from workflows.manifests.hook_pod import find_service_accounts
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
 

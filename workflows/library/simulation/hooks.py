@@ -28,7 +28,7 @@ from guards.shared.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall
-from workflows.manifests.hook_source import accepts_keyword
+from workflows.manifests.hook_signature import accepts_keyword
 from workflows.manifests.hook_values import is_always_empty
 from workflows.rehearse.surroundings import HookAttempt
 from workflows.site import Hook, Site
