@@ -18,7 +18,9 @@ from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies
 from workflows.live.insights import collect_notices
 from workflows.live.situation import Situation
-from workflows.status.rollout_state import describe_rollout, inspection_remedies, machine_lines, progress_lines
+from workflows.status.rollout_details import machine_lines, progress_lines
+from workflows.status.rollout_state import describe_rollout
+from workflows.status.what_to_inspect import inspection_remedies
 
 MAX_HEADLINE_LENGTH = 110
 """The maximum number of characters in the first line."""

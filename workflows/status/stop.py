@@ -128,7 +128,8 @@ def advice_after_stop(situation: Situation) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
     for run in situation.manually_queued_runs:
-        yield f"{run.name}, which {run.submitted_by or 'a person'} has queued, will continue the rollout. To end it too:"
+        submitter = run.submitted_by or "a person"
+        yield f"{run.name}, which {submitter} has queued, will continue the rollout. To end it too:"
         yield f"  argo terminate -n {situation.run_namespace} {run.name}"
 
     if not are_all_pools_gated(snapshot):

@@ -35,11 +35,6 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 
     `on_poll` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
-    from guards.core.undone import with_unfinished_steps
-    from workflows.live.hook_log import read_hook_log
-    from workflows.live.next_run import cli_command
-    from workflows.live.stopped import list_unfinished_steps, remedies_after_stop
-    from workflows.status.ending import format_run_failure
     from workflows.status.follow import follow_run
     from workflows.status.show import make_json_printer, status_display
 
@@ -64,16 +59,26 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
         result = follow_run(reader, show, timeout, on_poll=after_poll, on_idle=announce_idle)
     if last_situation is None:
         return result, []
+    return result, _failure_lines(client, result, last_situation)
 
-    explain_command = cli_command("explain", last_situation)
+
+def _failure_lines(client: "LogSource", result: "Result", situation: "Situation") -> list[str]:
+    """Return the summary of a run that was stopped or has failed, and no lines for any other result."""
+    from guards.core.undone import with_unfinished_steps
+    from workflows.live.hook_log import read_hook_log
+    from workflows.live.next_run import cli_command
+    from workflows.live.stopped import list_unfinished_steps, remedies_after_stop
+    from workflows.status.ending import format_run_failure
+
+    explain_command = cli_command("explain", situation)
     if result.is_stop:
-        undone_steps = list_unfinished_steps(last_situation)
-        stop_result = with_unfinished_steps(result, undone_steps, remedies_after_stop(last_situation))
-        return result, format_run_failure(stop_result, log=None, explain_command=explain_command)
+        unfinished_steps = list_unfinished_steps(situation)
+        stop_result = with_unfinished_steps(result, unfinished_steps, remedies_after_stop(situation))
+        return format_run_failure(stop_result, log=None, explain_command=explain_command)
 
     # The result can also come from the CLI itself, for example after --timeout.
-    is_from_the_run = last_situation.run is not None and result is last_situation.run.result
+    is_from_the_run = situation.run is not None and result is situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
-        return result, []
-    log = read_hook_log(client, last_situation.run_namespace, last_situation.run)
-    return result, format_run_failure(result, log, explain_command)
+        return []
+    log = read_hook_log(client, situation.run_namespace, situation.run)
+    return format_run_failure(result, log, explain_command)

@@ -92,7 +92,8 @@ def overall_result(cluster_runs: Sequence[ClusterRun]) -> Result:
     result = unsuccessful.result
     assert result is not None
     remaining_count = len(cluster_runs) - done_count - 1
-    counts = f"{done_count} done, {remaining_count} not started, {unsuccessful.qualified_cluster_name} {unsuccessful.state_label}"
+    cluster = unsuccessful.qualified_cluster_name
+    counts = f"{done_count} done, {remaining_count} not started, {cluster} {unsuccessful.state_label}"
     return Result(result.exit, f"{counts}: {result.sentence}", commands=result.commands)
 
 

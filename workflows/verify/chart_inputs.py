@@ -30,7 +30,7 @@ _NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
 
 @dataclass(frozen=True, slots=True)
 class ChartRelease:
-    """One Helm release of a chart. `values` holds YAML texts, of which later ones take precedence."""
+    """One Helm release of a chart. `values_texts` holds YAML texts, of which later ones take precedence."""
 
     name: str
     namespace: str
@@ -40,7 +40,7 @@ class ChartRelease:
     set_arguments: tuple[str, ...] = ()
     """`key=value` arguments for `--set`."""
     values_files: tuple[str, ...] = ()
-    """The files from which `values` were read."""
+    """The files from which `values_texts` were read."""
 
 
 def find_external_input(folder: str, release: ChartRelease | None) -> str:
