@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from workflows.plan import rolling
 from workflows.verify.findings import Severity, VerifyFinding
-from workflows.verify.judge import FILE_RULES, OBJECT_RULES
 from workflows.verify.objects import group_pairs
+from workflows.verify.rule_sets import FILE_RULES, OBJECT_RULES
 from workflows.verify.rules import groups, uncovered
 from workflows.verify.tree import Tree
 

@@ -27,7 +27,7 @@ from workflows.plan.rolling import CandidateFinding, verify_rollouts
 from workflows.plan.templates import MissingTemplate
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding
-from workflows.verify.judge import CHANGE_RULES, check_build_errors
+from workflows.verify.rule_sets import CHANGE_RULES, check_build_errors
 from workflows.verify.rules import gate, groups, pruned, uncovered, unlisted
 from workflows.verify.tree import Tree
 

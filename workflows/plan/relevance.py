@@ -30,7 +30,7 @@ from workflows.plan.relevant_appliers import (
 from workflows.plan.rolling import CandidateFinding
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Severity, VerifyFinding
-from workflows.verify.judge import check_build_errors
+from workflows.verify.rule_sets import check_build_errors
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import APPLIER_KIND_PATTERN, Tree
 

@@ -15,7 +15,7 @@ from workflows.plan.commit import PoolChange
 from workflows.plan.enforced import read_run_parameters
 from workflows.plan.focus import split_by_cluster
 from workflows.verify.findings import VerifyFinding
-from workflows.verify.judge import Rule
+from workflows.verify.rule_sets import Rule
 from workflows.verify.rules import (
     appliers,
     dangling_references,

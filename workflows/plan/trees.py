@@ -116,8 +116,8 @@ def _resolve_range(repository: Repository, commits: str) -> tuple[Commit | None,
 
     # A `Commit` is the merge base of `name` and `tip`.
     tip_hash = repository.resolve_commit(_end_revision(commits))
-    tip = Commit(repository, name=tip_hash, tip=tip_hash)
-    base = Commit(repository, name=since or "HEAD", tip=tip_hash)
+    tip = Commit(repository, revision=tip_hash, tip=tip_hash)
+    base = Commit(repository, revision=since or "HEAD", tip=tip_hash)
     return tip, base
 
 

@@ -3,7 +3,7 @@
 While a tree is loaded, `Charts` is used in this order:
 
 1. `find_chart_folder` tells which files belong to a chart, so that they are not taken for plain manifests.
-2. `build` renders a chart with the values of an Application or HelmRelease. The caller adds the chart to `used`.
+2. `build` renders a chart with the values of an Application or HelmRelease. The caller adds it to `used_folders`.
 3. `build_unused` renders the charts that nothing refers to, with their default values.
 
 Without `--helm`, or if helm fails, the result is a *partial* build, which has a finding in place of the chart's
@@ -12,23 +12,19 @@ objects. The finding's rule is `unread` if the chart may well be correct, and `b
 
 import os
 import re
-import subprocess
-import tempfile
 from collections.abc import Iterable
 
 from guards.core.wording import join_truncated
 from workflows.verify import shell
-from workflows.verify.chart_inputs import ChartRelease, find_external_input
-from workflows.verify.files import FileReader, Worktree, is_within, path_prefixes
+from workflows.verify.chart_inputs import ChartRelease
+from workflows.verify.files import FileReader, Worktree, path_prefixes
 from workflows.verify.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
+from workflows.verify.helm_template import RenderError, render_chart
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import objects_in
 from workflows.yamls.located import SourceLocation, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
-HELM_TIMEOUT_SECONDS = 120
-MAX_OUTPUT_CHARS = 64 * 2**20
-"""The maximum size of one chart's rendered manifests, in characters."""
 MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
 NOT_VERIFIED_HINT = "objects are not verified; `--helm` does it with helm on PATH"
@@ -36,10 +32,6 @@ _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|val
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 """Matches helm's comment above each manifest, and captures the template's path within the chart."""
-
-
-class RenderError(Exception):
-    """Raised if helm produces no output that can be verified. The message gives the reason."""
 
 
 class Charts:
@@ -105,7 +97,8 @@ class Charts:
             return build
 
         try:
-            manifests, build.external_input_description = self._run_helm(self._helm, folder, release)
+            manifests, external_input = render_chart(self._helm, folder, release, self._files, self._top)
+            build.external_input_description = external_input
             _add_rendered_objects(build, folder, manifests, place)
         except RenderError as error:
             build.findings.append(_render_failure(folder, release, place, str(error)))
@@ -125,84 +118,6 @@ class Charts:
         command = "capi-rollout verify . --helm"
         unread = make_warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], findings=[unread], is_partial=True, is_chart=True)]
-
-    def _run_helm(self, helm: str, folder: str, release: ChartRelease | None) -> tuple[str, str]:
-        """Run `helm template`. Raises RenderError.
-
-        Return the manifests, and the name of any input besides the repository that they depend on, such as the cluster.
-        """
-        if link := self._find_escaping_symlink(folder):
-            raise RenderError(f"{link} is a link out of this tree")
-
-        # Validation would follow each `$ref` in the chart's schema, which may name any host or file.
-        command = [helm, "template", "--skip-schema-validation"]
-        with tempfile.TemporaryDirectory() as scratch:
-            if release:
-                command += _write_release_options(release, scratch)
-
-            folder = self._files.materialize(folder, f"{scratch}/chart")
-            release_name = release.name if release else "release"
-            command += ["--", release_name, os.path.abspath(folder)]  # `--` ends the options
-            # With an empty home folder, helm loads none of the user's plugins.
-            environment = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}
-
-            try:
-                process = subprocess.run(  # noqa: S603
-                    command,
-                    capture_output=True,
-                    errors="replace",
-                    env=environment,
-                    timeout=HELM_TIMEOUT_SECONDS,
-                    check=False,
-                )
-            except subprocess.TimeoutExpired as error:
-                raise RenderError(f"it takes longer than {HELM_TIMEOUT_SECONDS} s") from error
-            external_input = find_external_input(folder, release)
-
-        if process.returncode:
-            raise RenderError(_helm_error_message(process.stderr, process.returncode))
-        if len(process.stdout) > MAX_OUTPUT_CHARS:
-            raise RenderError("its output exceeds the size limit")
-        return process.stdout, external_input
-
-    def _find_escaping_symlink(self, folder: str) -> str | None:
-        """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
-        queue = [folder]
-        for queued_folder in queue:  # the queue grows during the loop
-            paths = []
-            for parent, folders, files in os.walk(queued_folder):
-                paths += [f"{parent}/{name}" for name in (*folders, *files)]
-            for link in filter(os.path.islink, paths):
-                target = os.path.realpath(link)
-                if not is_within(target, self._top):
-                    return link
-                if target not in queue:
-                    queue.append(target)  # inside the tree, but it may contain more symlinks
-        return None
-
-
-def _helm_error_message(stderr: str, exit_code: int) -> str:
-    """Return the first error that helm has printed, or else its last line."""
-    lines = stderr.strip().splitlines()
-    if not lines:
-        return f"exit code {exit_code}"
-    for line in lines:
-        if line.startswith("Error: "):
-            return line.removeprefix("Error: ")
-    return lines[-1]
-
-
-def _write_release_options(release: ChartRelease, scratch: str) -> list[str]:
-    """Write the release's values to files in `scratch`, and return the helm options for the release."""
-    options = ["--namespace", release.namespace or "default"]
-    for number, values in enumerate(release.values_texts):
-        file = os.path.join(scratch, f"{number}.yaml")
-        with open(file, "wb") as stream:
-            stream.write(values.encode())
-        options += ["--values", file]
-    for setting in release.set_arguments:
-        options += ["--set", setting]
-    return options
 
 
 def _render_failure(folder: str, release: ChartRelease | None, place: SourceLocation, error: str) -> VerifyFinding:

@@ -15,7 +15,8 @@ from workflows.verify import shell
 from workflows.verify.form import ReportFormat
 
 if TYPE_CHECKING:
-    from workflows.verify.judge import VerifyOptions, VerifyReport
+    from workflows.verify.judge import VerifyOptions
+    from workflows.verify.report import VerifyReport
 
 EXAMPLES = """\b
 examples:

@@ -27,11 +27,11 @@ class _CommittedFile(NamedTuple):
 class Commit:
     """The files of the git commit that a change is compared with.
 
-    That commit is the merge base of `name` and `tip`. `tip` is HEAD or a full commit hash.
+    That commit is the merge base of `revision` and `tip`. `tip` is HEAD or a full commit hash.
     """
 
-    def __init__(self, repository: Repository, name: str, tip: str = "HEAD") -> None:
-        """Load the file list of the merge base. Raises NoCommit."""
+    def __init__(self, repository: Repository, revision: str, tip: str = "HEAD") -> None:
+        """Load the file list of the merge base. Raises CommitUnavailable."""
         self.repository = repository
         self._files: dict[str, _CommittedFile] = {}
         self._names: set[str] = set()
@@ -43,8 +43,8 @@ class Commit:
         self.changed_file_names: set[str] = set()
         """Files that differ between this commit and the working tree."""
 
-        commit = repository.resolve_commit(name)
-        base = commit if name == tip else repository.find_merge_base(commit, tip)
+        commit = repository.resolve_commit(revision)
+        base = commit if revision == tip else repository.find_merge_base(commit, tip)
         self._index_files(repository, base, prefix="")
 
     def _index_files(self, repository: Repository, commit: str, prefix: str) -> None:

@@ -21,26 +21,31 @@ STATM_PATH = Path("/proc/self/statm")
 @contextmanager
 def limit_resources(seconds: int) -> Iterator[None]:
     """Limit the time (by SIGALRM, where available), memory and recursion of the block. Raises YamlLimitExceeded."""
-
-    def stop(signal_number: int, frame: object) -> None:
-        raise YamlLimitExceeded(f"{seconds} seconds of work")
-
-    alarm = getattr(signal, "SIGALRM", None)
-    previous_handler = signal.signal(alarm, stop) if alarm else None
-    if alarm:
-        signal.alarm(seconds)
-
     try:
-        with _bounded_memory():
+        with _bounded_time(seconds), _bounded_memory():
             yield
     except MemoryError as error:
         raise YamlLimitExceeded(f"{MEMORY_LIMIT_MIB:,} MiB of memory") from error
     except RecursionError as error:
         raise YamlLimitExceeded("a thousand levels in each other") from error
+
+
+@contextmanager
+def _bounded_time(seconds: int) -> Iterator[None]:
+    if not hasattr(signal, "SIGALRM"):  # Windows
+        yield
+        return
+
+    def stop(signal_number: int, frame: object) -> None:
+        raise YamlLimitExceeded(f"{seconds} seconds of work")
+
+    previous_handler = signal.signal(signal.SIGALRM, stop)
+    signal.alarm(seconds)
+    try:
+        yield
     finally:
-        if alarm:
-            signal.alarm(0)
-            signal.signal(alarm, previous_handler)
+        signal.alarm(0)
+        signal.signal(signal.SIGALRM, previous_handler)
 
 
 @contextmanager

@@ -18,9 +18,9 @@ from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 CONFIG_FILE = "rollout.yaml"
 
 
-def redirect_to_config_file(findings: Iterable[VerifyFinding], sources: DocumentCache) -> list[VerifyFinding]:
+def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: DocumentCache) -> list[VerifyFinding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
-    is_generated_file = cache(partial(is_generated, sources))
+    is_generated_file = cache(partial(is_generated, document_cache))
     redirected = []
     for finding in findings:
         if finding.next_command == edit_command(finding.place) and is_generated_file(finding.place.path):
@@ -29,8 +29,9 @@ def redirect_to_config_file(findings: Iterable[VerifyFinding], sources: Document
     return redirected
 
 
-def is_generated(sources: DocumentCache, path: str) -> bool:
-    return (sources.read_text(path) or "").startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
+def is_generated(document_cache: DocumentCache, path: str) -> bool:
+    text = document_cache.read_text(path) or ""
+    return text.startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
 
 
 def _edit_and_export(generated_path: str) -> str:

@@ -3,11 +3,11 @@
 A checkout's git configuration is untrusted: no program that it names is run, and nothing is fetched.
 
 `verify` and `plan` read an earlier commit without checking it out. On a `Repository`, `resolve_commit` and
-`find_merge_base` select the commit, `tree` lists its files, and `content` reads one of them. `content` keeps a git
+`find_merge_base` select the commit, `read_tree` lists its files, and `read_blob` reads one. That keeps a git
 process running, so call `close` at the end. Other methods describe the working directory, such as what git ignores.
 
 CI often has an incomplete clone: a *shallow* one lacks old commits, and a *partial* one lacks file contents. These
-cases, like other failures of git, raise `CommitUnavailable`, where possible with a command that the user can run to fix it.
+cases, like other failures of git, raise `CommitUnavailable`, where possible with a command that fixes it.
 """
 
 import os
@@ -42,7 +42,7 @@ _CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 
 
 class CommitUnavailable(Exception):
-    """Raised if there is no commit to compare with. `fetch` is the command that fetches it, if there is one."""
+    """Raised if there is no commit to compare with. `fetch_command` fetches it, if that is possible."""
 
     def __init__(self, why: str, fetch: str = "") -> None:
         super().__init__(why)
@@ -61,7 +61,7 @@ class Repository:
     """The git repository that contains a given folder."""
 
     def __init__(self, folder: str) -> None:
-        """Locate the repository. Raises NoCommit if the folder is not in one."""
+        """Locate the repository. Raises CommitUnavailable if the folder is not in one."""
         if not _has_git_folder_above(folder):  # detects most non-repositories without running git
             raise CommitUnavailable(f"{folder} is not in a git repository")
         output = git_output(folder, "rev-parse", "--show-toplevel")
@@ -73,7 +73,7 @@ class Repository:
         self._open_submodules: dict[str, Repository] = {}
 
     def resolve_commit(self, name: str) -> str:
-        """Resolve a revision to its full commit hash. Raises NoCommit."""
+        """Resolve a revision to its full commit hash. Raises CommitUnavailable."""
         revision = f"{name}^{{commit}}"
         try:
             sha = git_output(self.root_path, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
@@ -202,7 +202,7 @@ class Repository:
         return os.path.relpath(real_path, self.root_path)
 
     def read_blob(self, blob_id: str) -> bytes:
-        """Return the content of a git blob. Raises NoCommit."""
+        """Return the content of a git blob. Raises CommitUnavailable."""
         stdin, stdout = self._cat_file_pipes()
         stdin.write(f"{blob_id}\n".encode())
         stdin.flush()
@@ -254,7 +254,7 @@ def _has_git_folder_above(folder: str) -> bool:
 
 
 def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
-    """Run git and return its output. Raises NoCommit if it fails."""
+    """Run git and return its output. Raises CommitUnavailable if it fails."""
     process = run_git(folder, *arguments, settings=settings)
     if b"promisor remote" in process.stderr:
         raise _partial_clone_error()
@@ -274,7 +274,7 @@ def _partial_clone_error() -> CommitUnavailable:
 def run_git(
     folder: str, *arguments: str, settings: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
-    """Run git and return the completed process. Raises NoCommit if git is not installed."""
+    """Run git and return the completed process. Raises CommitUnavailable if git is not installed."""
     command = ("git", "-C", folder, *SAFETY_OPTIONS, *arguments)
     try:
         return subprocess.run(command, capture_output=True, check=False, env=_environment(settings or {}))  # noqa: S603

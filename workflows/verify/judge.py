@@ -14,7 +14,7 @@ the appliers of the current pass.
 """
 
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -26,158 +26,30 @@ from workflows.verify.findings import Severity, VerifyFinding
 from workflows.verify.generated import redirect_to_config_file
 from workflows.verify.git import CommitUnavailable, Repository
 from workflows.verify.loading import load_tree
+from workflows.verify.report import VerifyReport
+from workflows.verify.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
 from workflows.verify.rules import (
-    applied_twice,
-    appliers,
-    argo,
     config_file,
-    dangling_references,
-    fixed,
-    gate,
-    groups,
-    health,
-    health_checks,
-    host_templates,
-    hosts,
-    immutable_templates,
-    parallel,
-    plaintext,
-    pools,
-    pruned,
-    rejected,
     safeguards,
-    secrets,
-    successors,
-    teardown,
-    uncovered,
-    unlisted,
-    version_steps,
-    waves,
 )
 from workflows.verify.settings import read_settings
 from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 
-Rule = Callable[[Tree], Iterator[VerifyFinding]]
-
-
-def check_build_errors(tree: Tree) -> Iterator[VerifyFinding]:
-    """Yield the repository's kustomize build errors and YAML parse errors.
-
-    `verify` calls this once for the deployed manifests, and again for the undeployed ones if there are any. Parse
-    errors in files that no build uses are reported only by the last call.
-    """
-    paths: set[str] = set()
-    for applier in tree.checked_appliers:
-        yield from applier.findings
-        paths |= applier.file_paths
-
-    if _is_last_pass(tree):
-        paths |= tree.document_cache.findings_by_path.keys() - tree.used_files
-    for path in sorted(paths):
-        yield from tree.document_cache.findings_by_path.get(path, [])
-
-
-def _is_last_pass(tree: Tree) -> bool:
-    """Return whether this pass of the rules is the last with something to check. Undeployed manifests come last."""
-    has_undeployed = any(not applier.is_deployed for applier in tree.appliers)
-    if has_undeployed:
-        return not tree.is_checking_deployed
-    return tree.is_checking_deployed
-
-
-OBJECT_RULES: tuple[Rule, ...] = (
-    pools.check_pools,
-    gate.check_gate_coverage,
-    waves.check_apply_order,
-    health.check_sync_deadlock,
-    health_checks.check_startup_timeouts,
-    successors.check_successors,
-    dangling_references.check_references,
-    host_templates.check_server_refs,
-    argo.check_mutex,
-    argo.check_worker_triggers,
-    secrets.check_decryption,
-    appliers.check_forced_namespaces,
-    appliers.check_cluster_classes,
-    applied_twice.check_applied_twice,
-    appliers.check_git_ignored_files,
-    groups.check_spelling,
-    check_build_errors,
-)
-"""The rules that check each object as it would be applied, after kustomize or Helm has built it."""
-FILE_RULES: tuple[Rule, ...] = (
-    plaintext.check_plaintext_secrets,
-    appliers.check_external_sources,
-    unlisted.check_unlisted_manifests,
-    uncovered.check_cluster_names,
-)
-"""The rules that check each file as it is written, whether or not anything applies it."""
-CHANGE_RULES = (
-    immutable_templates.check_template_edits,
-    fixed.check_immutable_fields,
-    rejected.check_admission,
-    rejected.check_endless_rollout,
-    parallel.check_parallel_rollouts,
-    pruned.check_pruned_pools,
-    teardown.check_teardowns,
-    hosts.check_host_changes,
-    host_templates.check_node_reuse,
-    version_steps.check_version_steps,
-    safeguards.check_dropped_safeguards,
-)
-"""The rules that compare the tree with an earlier commit."""
 NOT_APPLIED_SUFFIX = "; nothing in this tree applies it"
 
 
 @dataclass(frozen=True, slots=True)
 class VerifyOptions:
-    """The options of `verify`.
-
-    `since` is the commit to compare with. `only` lists the files to report on; if it is empty, all files are reported
-    on.
-    """
+    """The options of `verify`."""
 
     base_revision: str = "HEAD"
+    """The commit to compare with."""
     exclude_patterns: tuple[str, ...] = ()
     selected_paths: frozenset[str] = frozenset()
+    """The files to report on. If empty, all files are reported on."""
     helm_path: str | None = None
     """The path of helm, or None if charts are not to be rendered."""
-
-
-@dataclass(frozen=True, slots=True)
-class VerifyReport:
-    """The result of verify: findings sorted by file and line, and counts of what was checked."""
-
-    findings: tuple[VerifyFinding, ...]
-    file_count: int
-    checked_object_count: int
-    """The number of objects that `verify` checked.
-
-    Objects that the repository contains but never deploys are not counted.
-    """
-    comparison_error: str = ""
-    """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
-    fetch_command: str = ""
-    """The git command that fetches the `--since` commit, if the clone lacks it."""
-    is_unchanged: bool = False
-    """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
-    undeployed_object_count: int = 0
-    """The number of objects that are of a checked kind, but that nothing in the repository deploys."""
-    excluded_file_count: int = 0
-    """The number of YAML files that the user excluded."""
-    omitted_finding_count: int = 0
-    """The number of findings that are omitted because they are outside the files named on the command line."""
-    unverified_paths: tuple[str, ...] = ()
-    """The files named on the command line that are not YAML files which the repository uses."""
-
-    skipped_check_messages: tuple[str, ...] = ()
-    """A line for each rule that lacked an input, such as the network or talosctl."""
-    unset_safeguard_messages: tuple[str, ...] = ()
-    """Lines about the safeguards that a config file does not mention."""
-
-    def count_findings(self, level: Severity) -> int:
-        return sum(1 for finding in self.findings if finding.severity is level)
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,8 +78,8 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         files = FilteredFiles(worktree, folder, patterns, repository.is_trackable)
     else:
         files = FilteredFiles(worktree, folder, patterns)
-    sources = DocumentCache(files)
-    tree = _load_repository(sources, folder, repository, options.helm_path)
+    document_cache = DocumentCache(files)
+    tree = _load_repository(document_cache, folder, repository, options.helm_path)
 
     findings = _tree_findings(tree)
     try:
@@ -222,7 +94,7 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         reported = [finding for finding in findings if finding.place.path in options.selected_paths]
     known_paths = {*tree.paths, *tree.used_files, *files.excluded_paths}
     return VerifyReport(
-        findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), sources)),
+        findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), document_cache)),
         file_count=len(tree.paths),
         checked_object_count=len(_checked_objects(tree, deployed=True)),
         comparison_error=comparison.error,
@@ -237,11 +109,13 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
     )
 
 
-def _load_repository(sources: DocumentCache, folder: str, repository: Repository | None, helm: str | None) -> Tree:
+def _load_repository(
+    document_cache: DocumentCache, folder: str, repository: Repository | None, helm: str | None
+) -> Tree:
     if repository is None:
-        return load_tree(sources, folder, top=None, remotes=set(), helm=helm)
+        return load_tree(document_cache, folder, top=None, remotes=set(), helm=helm)
 
-    tree = load_tree(sources, folder, repository.root_path, repository.remote_urls(), helm)
+    tree = load_tree(document_cache, folder, repository.root_path, repository.remote_urls(), helm)
     tree.stores_plaintext = repository.stores_plaintext
     tree.is_trackable = repository.is_trackable
     return tree
@@ -275,8 +149,8 @@ def _change_findings(
 ) -> Iterator[VerifyFinding]:
     """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
     files = FilteredFiles(commit, tree.folder, patterns)
-    sources = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
-    before = _load_repository(sources, tree.folder, commit.repository, options.helm_path)
+    document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
+    before = _load_repository(document_cache, tree.folder, commit.repository, options.helm_path)
     rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.base_revision) for rule in CHANGE_RULES)
     return _run_rules(tree, rules)
 

@@ -14,7 +14,7 @@ from workflows.verify.form import ReportFormat
 from workflows.verify.shell import escape_unprintable
 
 if TYPE_CHECKING:
-    from workflows.verify.judge import VerifyReport
+    from workflows.verify.report import VerifyReport
 
 LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"

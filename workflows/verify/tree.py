@@ -8,8 +8,8 @@ one MachineDeployment, and two overlays patch it:
 - `checked_objects` has those of the applied objects that the rules are to report on now.
 
 An applier is *deployed* if Argo CD or Flux applies it. `verify` checks the deployed appliers and the others in separate
-passes, each on a copy from `with_checked_appliers`. That way, a template in an unused folder cannot satisfy a reference from
-a deployed pool.
+passes, each on a copy from `with_checked_appliers`. That way, a template in an unused folder cannot satisfy a
+reference from a deployed pool.
 """
 
 import json

@@ -9,10 +9,12 @@ import yaml
 from tests.support.verify.layout import FOLDER
 from workflows.verify.files import Worktree
 from workflows.verify.findings import RULES, VerifyFinding
-from workflows.verify.judge import CHANGE_RULES, Rule, VerifyOptions, VerifyReport, verify_folder
+from workflows.verify.judge import VerifyOptions, verify_folder
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import KustomizeBuilder
 from workflows.verify.loading import load_tree
+from workflows.verify.report import VerifyReport
+from workflows.verify.rule_sets import CHANGE_RULES, Rule
 from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation

@@ -11,7 +11,7 @@ import pytest
 from tests.support.verify.trees import written
 from workflows.terminal.helm import find_helm
 from workflows.terminal.problem import CommandError
-from workflows.verify import charts
+from workflows.verify import helm_template
 from workflows.verify.chart_inputs import ChartRelease
 from workflows.verify.charts import Charts
 from workflows.verify.findings import VerifyFinding
@@ -144,10 +144,10 @@ def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_
 
 @pytest.mark.thorough
 def test_helm_output_size_and_run_time_are_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(charts, "MAX_OUTPUT_CHARS", 100)
+    monkeypatch.setattr(helm_template, "MAX_OUTPUT_CHARS", 100)
     assert build(tmp_path, "printf %0100d").findings == []
     found = build(tmp_path, "printf %0101d").findings
-    monkeypatch.setattr(charts, "HELM_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr(helm_template, "HELM_TIMEOUT_SECONDS", 0.1)
     found += build(tmp_path, "exec tail -f /dev/null").findings
     assert [each.description.rpartition("cannot be rendered: ")[2] for each in found] == [
         "its output exceeds the size limit",

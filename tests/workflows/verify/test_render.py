@@ -8,8 +8,8 @@ import pytest
 
 from workflows.verify.findings import RULES, Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.form import ReportFormat
-from workflows.verify.judge import VerifyReport
 from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
+from workflows.verify.report import VerifyReport
 from workflows.yamls.located import SourceLocation
 
 WRONG = make_error(

@@ -14,7 +14,7 @@ from workflows.plan.document import of_files
 from workflows.plan.files import analyze_git_range
 from workflows.verify.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.verify.findings import VerifyFinding
-from workflows.verify.judge import CHANGE_RULES
+from workflows.verify.rule_sets import CHANGE_RULES
 
 Files = dict[str, str | None]
 """Text by path. None deletes the file."""

@@ -5,7 +5,9 @@ the Argo CD operator's resource. Such settings are assigned to the instance whos
 repository.
 
 A rule that depends on a setting, such as `kustomize.buildOptions`, first calls `find_instances` for its object, and
-then `settings` for each instance. With several instances, the first step is a guess. It prefers, in this order, one in
+then `find_setting_definitions` for each instance.
+
+With several instances, the first step is a guess. It prefers, in this order, one in
 the cluster that holds the Application, one in its namespace, one with nearby files, and one that is deployed. Other
 things being equal, apps/north.yaml thus belongs to the instance in argocd/north, and not to that in argocd/south.
 

@@ -8,16 +8,16 @@
 3. Detect the source's type, and render the folder with those options.
 4. If the source names a plugin, report that the real output may differ.
 
-All Applications share one `RenderContext`. It has the parsed files (`sources`) and the renderers for kustomizations
-(`builder`) and for `charts`, and it collects the external sources. Some problems are errors only if the folder has an
+All Applications share one `RenderContext`. It has the parsed files and the renderers for kustomizations
+and charts, and it collects the external sources. Some problems are errors only if the folder has an
 object of a kind that `verify` checks (`is_checked_kind`), such as a machine template.
 """
 
 import os
-import re
 from dataclasses import replace
 
-from workflows.verify.appliers.argocd_directories import BRACED_LIST, build_directory
+from workflows.verify.appliers.argocd_directories import build_directory
+from workflows.verify.appliers.argocd_helm import read_helm_release
 from workflows.verify.appliers.argocd_unread import (
     format_manifests_command,
     format_verify_command,
@@ -25,7 +25,6 @@ from workflows.verify.appliers.argocd_unread import (
 )
 from workflows.verify.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.verify.appliers.model import Applier, Engine, ExternalSource
-from workflows.verify.chart_inputs import ChartRelease, serialize_values
 from workflows.verify.findings import make_error
 from workflows.verify.kustomize.build import Build, Overlay
 from workflows.verify.objects import Object
@@ -49,13 +48,13 @@ KUSTOMIZE_OVERRIDE_KEYS = (
 """
 
 
-def render_application(app: Object, context: RenderContext, instance_id: str = "") -> Applier:
+def render_application(app: Object, context: RenderContext, generated_app_id: str = "") -> Applier:
     """Render an Application's sources, and return the objects with their destination cluster and namespace.
 
     A source in another repository is not rendered. It is only recorded in `context.external_sources`, so that `verify`
     can warn about it.
 
-    `instance_id` tells apart the Applications that one ApplicationSet generates.
+    `generated_app_id` tells apart the Applications that one ApplicationSet generates.
     """
     spec = app.root.at("spec") or app.root
     builds = []
@@ -67,7 +66,7 @@ def render_application(app: Object, context: RenderContext, instance_id: str = "
     if destination in IN_CLUSTER_DESTINATIONS:
         destination = ""
     elif "{{" in destination:  # unresolved, so each generated Application may have another cluster
-        destination = f"{destination} {instance_id}"
+        destination = f"{destination} {generated_app_id}"
 
     label = f"Application {app.name}"
     namespace = spec.text("destination", "namespace")
@@ -78,7 +77,7 @@ def render_application(app: Object, context: RenderContext, instance_id: str = "
         manifest=app,
         default_namespace=namespace,
         destination_cluster_id=destination,
-        generated_app_id=instance_id,
+        generated_app_id=generated_app_id,
     )
 
 
@@ -168,7 +167,7 @@ def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, c
     source_type = _source_type(source, folder, context)
     if source_type == "helm" and folder in context.charts.folders:
         context.charts.used_folders.add(folder)
-        return context.charts.build(folder, _helm_release(app, source, spec, folder, context))
+        return context.charts.build(folder, read_helm_release(app, source, spec, folder, context))
     if source_type == "kustomize" and context.has_kustomization(folder):
         overrides = _kustomize_overrides(source, folder, context)
         return context.kustomize_builder.build(folder, overrides, command=format_manifests_command(app))
@@ -200,49 +199,3 @@ def _kustomize_overrides(source: YamlNode, folder: str, context: RenderContext) 
     if "components" in overlay and source.text("kustomize", "ignoreMissingComponents") == "True":
         overlay["components"] = context.existing_components(overlay["components"], folder)
     return overlay or None
-
-
-def _helm_release(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> ChartRelease:
-    """Return the release that Argo CD renders for a Helm source. Inline values override those from files."""
-    entries = source.items("helm", "valueFiles")
-    files = [(entry, _resolve_values_file(str(entry.value), folder, spec, context)) for entry in entries]
-    optional = source.text("helm", "ignoreMissingValueFiles") == "True"
-    texts = context.read_values_files(app, files, format_verify_command(app), optional=optional)
-    values = source.at("helm", "valuesObject")
-    texts.append(serialize_values(values) if values else source.text("helm", "values"))
-
-    settings = tuple(map(_format_set_argument, source.items("helm", "parameters")))
-    namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
-    name = source.text("helm", "releaseName") or app.name
-    paths = tuple(path for _, path in files if path)
-    return ChartRelease(
-        name,
-        namespace,
-        values_texts=tuple(filter(None, texts)),
-        node=source,
-        set_arguments=settings,
-        values_files=paths,
-    )
-
-
-def _format_set_argument(parameter: YamlNode) -> str:
-    """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
-    value = parameter.text("value")
-    if not BRACED_LIST.fullmatch(value):
-        value = re.sub(r"(?<!\\),", r"\\,", value)
-    return f"{parameter.text('name')}={value}"
-
-
-def _resolve_values_file(name: str, folder: str, spec: YamlNode, context: RenderContext) -> str | None:
-    """Resolve the path of a Helm values file. Return None if it is outside the tree.
-
-    `$ref/path` is relative to the source named ref, and `/path` to the root of the same repository.
-    """
-    if not name.startswith(("$", "/")):
-        return os.path.normpath(f"{folder}/{name}")
-    ref, _, path = name.removeprefix("$").partition("/")
-    if ref:
-        urls = (source.text("repoURL") for source in spec.items("sources") if source.text("ref") == ref)
-        if not any(context.is_this_repository(url) for url in urls):
-            return None
-    return context.repo_paths.find_file(path)
