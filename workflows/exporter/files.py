@@ -23,12 +23,17 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-import yaml
-
 from guards.shared.text import short_repr
 from workflows.exporter.changes import Change
-from workflows.exporter.disk import has_generated_header, list_files, read_normalized, read_verbatim, write_changes
+from workflows.exporter.disk import has_generated_header, list_files, read_verbatim, write_changes
 from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
+from workflows.exporter.existing_overlay import (
+    existing_files,
+    plan_deletions,
+    plan_updates,
+    read_exported_patches,
+    require_generated_bundle,
+)
 from workflows.exporter.gate_notes import collect_gate_notes
 from workflows.exporter.hand_written import (
     Kustomizations,
@@ -41,22 +46,18 @@ from workflows.exporter.hand_written import (
 )
 from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.exporter.overlay import (
-    BUNDLE_FOLDER,
-    CONTROL_PLANE_FILE,
     OVERLAY_ROOT,
     TEMPLATE_FILE,
-    WORKER_CONFIG_FILE,
     exported_folders,
     render_initial_kustomizations,
     render_overlay,
 )
 from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.placeholder_notes import hook_image_warnings, step_image_warning
-from workflows.exporter.pool_by_pool import exported_pool_names, parse_pool_patches, restrict_to_pool
+from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
-from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
-from workflows.site import Cluster, Pool, Site, SiteError
+from workflows.site import Site, SiteError
 from workflows.site.check_levels import missing_cel_warning
 from workflows.site.model import as_site, is_changed_by_program
 from workflows.yamls import plain as yamls
@@ -128,9 +129,9 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         choices = ", ".join(exported_pool_names(site))
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {choices}")
 
-    patch_report = check_patches(site, partial(_read_exported_patches, root), only)
+    patch_report = check_patches(site, partial(read_exported_patches, root), only)
     if site.bundle:
-        _require_generated_bundle(root)
+        require_generated_bundle(root)
 
     user_kustomizations = read_kustomizations(site, root)
     # This must come before `with_earlier_default_image`, whose change to the site would look like a program's change.
@@ -138,8 +139,8 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     site = with_earlier_default_image(site, user_kustomizations)
     text_by_path = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 
-    changes = _plan_updates(root, text_by_path)
-    changes += _plan_deletions(site, root, text_by_path)
+    changes = plan_updates(root, text_by_path)
+    changes += plan_deletions(site, root, text_by_path)
     changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
     if only:
         changes = list(restrict_to_pool(changes, only))
@@ -147,7 +148,7 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         protect_program_export(changes)
 
     deleted_paths = {change.path for change in changes if change.new is None}
-    files_afterwards = {*_existing_files(site, root), *text_by_path} - deleted_paths
+    files_afterwards = {*existing_files(site, root), *text_by_path} - deleted_paths
 
     # The changes were planned on normalized text, but a diff must apply to each file exactly as it is on disk.
     changes_on_disk = tuple(change.against(read_verbatim(root / change.path)) for change in changes)
@@ -173,14 +174,6 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     )
 
 
-def _require_generated_bundle(root: Path) -> None:
-    """Raise HandWritten if the user has their own kustomization in the bundle's folder."""
-    for name in kustomize.FILE_NAMES:
-        text = read_normalized(root / BUNDLE_FOLDER / name)
-        if text and not text.startswith(GENERATED_HEADER):
-            raise HandWritten(BUNDLE_FOLDER / name)
-
-
 def _render_files(
     site: Site, user_kustomizations: Kustomizations, *, is_from_program: bool
 ) -> dict[PurePosixPath, str]:
@@ -190,46 +183,6 @@ def _render_files(
         body = text_by_path[TEMPLATE_PATH].removeprefix(GENERATED_HEADER)
         text_by_path[TEMPLATE_PATH] = GENERATED_HEADER + PROGRAM_EXPORT_NOTICE + body
     return {path: text for path, text in text_by_path.items() if path not in user_kustomizations}
-
-
-def _read_exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
-    """Return a pool's Talos patches from the overlay on disk, or None if the pool has not been exported."""
-    file_name = CONTROL_PLANE_FILE if pool is cluster.control_plane else WORKER_CONFIG_FILE
-    path = OVERLAY_ROOT / str(cluster.overlay) / file_name
-    text = read_normalized(root / path)
-    if not text or not text.startswith(GENERATED_HEADER):
-        return None
-    try:
-        return parse_pool_patches(text, pool.name)
-    except (yaml.YAMLError, KeyError, TypeError, AttributeError) as error:
-        raise Unreadable(path, "it is not as export wrote it, so the exported patches are unknown") from error
-
-
-def _plan_updates(root: Path, text_by_path: dict[PurePosixPath, str]) -> list[Change]:
-    """Return a change for each file whose text differs on disk. Raise HandWritten if one is not a generated file."""
-    changes = []
-    for path, new in text_by_path.items():
-        old = read_normalized(root / path)
-        if old is not None and not old.startswith(GENERATED_HEADER):
-            raise HandWritten(path)
-        if old != new:
-            changes.append(Change(path, old, new))
-    return changes
-
-
-def _plan_deletions(site: Site, root: Path, text_by_path: dict[PurePosixPath, str]) -> Iterator[Change]:
-    """Yield the deletions of generated files that the config file no longer produces."""
-    for path in _existing_files(site, root):
-        if path.suffix != ".yaml":
-            continue
-        old = read_normalized(root / path) or ""
-        if path not in text_by_path and old.startswith(GENERATED_HEADER):
-            yield Change(path, old, None)
-
-
-def _existing_files(site: Site, root: Path) -> Iterator[PurePosixPath]:
-    for folder in exported_folders(site):
-        yield from list_files(root, folder)
 
 
 def _hook_templates(site: Site, text_by_path: dict[PurePosixPath, str]) -> dict[str, Manifest]:

@@ -51,28 +51,27 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
     adapter = find_live_adapter(facts, cluster)
-    if adapter:
-        provider = adapter.provider
-        message = f"{kind} {name}"
-    else:
-        provider = registry.OTHER_PROVIDER
-        message = registry.unsupported_kind_message(kind) if kind else "no control plane"
+    provider = adapter.provider if adapter else registry.OTHER_PROVIDER
+    fix = f"set controlPlaneProvider: {provider} {EXPORT_HINT}"
+
+    if adapter is None:
+        problem = registry.unsupported_kind_message(kind) if kind else "no control plane"
+        if provider != configured:
+            return failure_row(f"Cluster {cluster_name}: {problem}, but controlPlaneProvider is {configured}", fix)
+        submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
+        return warning_row(f"{cluster_name}: {problem}; only its workers are rolled out", submit)
 
     if provider != configured:
-        fix = f"set controlPlaneProvider: {provider} {EXPORT_HINT}"
-        return failure_row(f"Cluster {cluster_name}: {message}, but controlPlaneProvider is {configured}", fix)
-    if adapter is None:
-        submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
-        return warning_row(f"{cluster_name}: {message}; only its workers are rolled out", submit)
+        return failure_row(f"Cluster {cluster_name}: {kind} {name}, but controlPlaneProvider is {configured}", fix)
 
     control_planes = facts.list_objects(adapter.kind, cluster.namespace)
     matches = [pool for pool in control_planes if get_str(pool, "metadata", "name") == name]
     if not matches:
-        return failure_row(f"Cluster {cluster_name} has no {message}")
+        return failure_row(f"Cluster {cluster_name} has no {kind} {name}")
     # Some kinds of control plane name their Cluster in a label. The others use an owner reference.
     if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
         return failure_row(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
-    return good(f"{cluster_name}, {message}")
+    return good(f"{cluster_name}, {kind} {name}")
 
 
 def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:

@@ -46,9 +46,12 @@ def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[s
     yield from find_service_accounts(dict(template))
 
     for call in _steps_and_tasks(template):
-        # Templates may call each other, so each one is taken out when it is visited.
-        callee = unvisited.pop(get_str(call, "template"), get_dict(call, "inline"))
-        yield from _find_accounts(callee, unvisited)
+        name = get_str(call, "template")
+        if name in unvisited:
+            # Templates may call each other, so each one is taken out when it is visited.
+            yield from _find_accounts(unvisited.pop(name), unvisited)
+        else:
+            yield from _find_accounts(get_dict(call, "inline"), unvisited)
 
 
 def _steps_and_tasks(template: Object) -> list[Object]:

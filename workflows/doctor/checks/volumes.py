@@ -27,9 +27,10 @@ def check_volumes(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
     """Yield a row for each open question. It is a failure if those volumes would hold a rollout, else a warning."""
     for question in survey.questions:
-        alternatives = ";\nor ".join(answer.text for answer in question.remedies)
-        mark = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
-        yield ResultRow(mark, f"{cluster}: {question.message}", f"{alternatives};\nthen run `capi-rollout install`")
+        alternatives = ";\nor ".join(remedy.text for remedy in question.remedies)
+        severity = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
+        fix = f"{alternatives};\nthen run `capi-rollout install`"
+        yield ResultRow(severity, f"{cluster}: {question.message}", fix)
     if survey.local_volume_claims:
         yield warning_row(f"{cluster}: {local_claims_note(survey.local_volume_claims, held=True)}")
 
