@@ -7,7 +7,7 @@ from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.fault import Fault, FaultContext
-from guards.simulator.remediation_faults import hang_permanently
+from guards.simulator.hangs import hang_permanently
 from guards.simulator.state import COMMUNITY
 from guards.simulator.world import World
 

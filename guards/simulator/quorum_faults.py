@@ -3,7 +3,7 @@
 Each fault triggers one of the etcd quorum rules, whose IDs start with `Q-`.
 
 In each scenario, the first new machine hangs, so the run would normally reboot it. Most then break etcd on the
-*neighbour*, an old machine that is still in service. The run must leave the hung machine alone, and so times out.
+*peer*, an old machine that is still in service. The run must leave the hung machine alone, and so times out.
 """
 
 from collections.abc import Callable
@@ -12,17 +12,17 @@ from functools import partial
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.fault import Fault, FaultContext
-from guards.simulator.remediation_faults import SecondFault, hang_followed_by, on_peer
+from guards.simulator.hangs import SecondFault, hang_followed_by, on_peer
 from guards.simulator.timing import NEVER
 
 
 def _omit_own_member(context: FaultContext) -> Callable[[], None]:
-    """Return an action that makes the neighbour leave itself out of its etcd member list."""
+    """Return an action that makes the peer leave itself out of its etcd member list."""
     return partial(etcd_faults.omit_from_member_list, context.world, context.peer_name, unlisted=context.peer_name)
 
 
 def _omit_another_member(context: FaultContext) -> Callable[[], None]:
-    """Return an action that makes the neighbour's etcd member list differ from those of its peers."""
+    """Return an action that makes the peer's etcd member list differ from those of the other members."""
     second_machine = f"{context.pool.name}-2"
     return partial(etcd_faults.omit_from_member_list, context.world, context.peer_name, unlisted=second_machine)
 

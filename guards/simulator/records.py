@@ -51,7 +51,7 @@ class Template:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A status condition. `since` is its lastTransitionTime."""
+    """A status condition."""
 
     status: str
     reason: str
@@ -135,7 +135,7 @@ NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false rea
 
 @dataclass(slots=True)
 class Node:
-    """A machine's Node in the workload cluster. `off` means that the hardware is dead or disconnected."""
+    """A machine's Node in the workload cluster. `is_offline` means that the hardware is dead or disconnected."""
 
     name: str
     boot_id: str

@@ -2,8 +2,7 @@
 
 Each triggers remediation (reboot or delete), or a safety rule (R-*) that blocks it.
 
-The *newcomer* is the first new machine of the rollout, and the *neighbour* is an old one that is still in service. Most
-summaries continue the sentence "a new machine hangs", so their "it" is the newcomer.
+Most summaries continue the sentence "a new machine hangs", so their "it" is that machine.
 """
 
 from collections.abc import Callable
@@ -13,46 +12,13 @@ from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PROGRESS, lease_name
 from guards.simulator import faults
-from guards.simulator.fault import MINUTE, Fault, FaultContext, hang_on_first_boot
+from guards.simulator.fault import MINUTE, Fault, FaultContext
+from guards.simulator.hangs import hang_followed_by, hang_permanently, hang_until_reboot, on_new_machine, on_peer
 from guards.simulator.records import RebootFault
 from guards.simulator.simulation import Simulation
 
 BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
-
-SecondFault = Callable[[FaultContext], Callable[[], object]]
-"""A function that prepares a second fault, to be injected while a new machine hangs.
-
-It picks the machine to affect, and returns another function that injects the fault when called.
-"""
-
-
-def hang_until_reboot(context: FaultContext) -> None:
-    hang_on_first_boot(context.world, context.new_machine_name, heals=True)
-
-
-def hang_permanently(context: FaultContext) -> None:
-    hang_on_first_boot(context.world, context.new_machine_name, heals=False)
-
-
-def hang_followed_by(second_fault: SecondFault) -> Callable[[FaultContext], None]:
-    """Return a fault in which the new machine hangs, and a second fault follows a minute after its Node appears."""
-
-    def inject(context: FaultContext) -> None:
-        hang_until_reboot(context)
-        context.after_new_node(minutes=1, action=second_fault(context))
-
-    return inject
-
-
-def on_new_machine(fault: Callable[..., None], *arguments: object) -> SecondFault:
-    """Apply a function of `faults` to the machine that hangs."""
-    return lambda context: partial(fault, context.world, context.new_machine_name, *arguments)
-
-
-def on_peer(fault: Callable[..., None], *arguments: object) -> SecondFault:
-    """Apply a function of `faults` or `etcd_faults` to another machine of the pool."""
-    return lambda context: partial(fault, context.world, context.peer_name, *arguments)
 
 
 def _delete_with_stuck_hook(world: Simulation, name: str) -> None:
@@ -90,7 +56,7 @@ def _hang_and_lose_the_server(context: FaultContext) -> None:
     )
 
 
-def _prepare_newcomer_pause(context: FaultContext) -> Callable[[], None]:
+def _prepare_new_machine_pause(context: FaultContext) -> Callable[[], None]:
     return partial(faults.pause, context.world, "Machine", context.new_machine_name)
 
 
@@ -200,7 +166,7 @@ REMEDIATION_FAULTS = (
         name="machine-paused",
         summary="an operator has paused it",
         rule="R-paused",
-        inject=hang_followed_by(_prepare_newcomer_pause),
+        inject=hang_followed_by(_prepare_new_machine_pause),
     ),
     _remediation_fault(
         name="cluster-held",

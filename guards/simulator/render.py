@@ -1,6 +1,6 @@
 """Conversion of simulator records to API objects, by kind."""
 
-from guards.simulator import wire_kubeadm, wire_machines, wire_pools
+from guards.simulator import wire_deployments, wire_kubeadm, wire_machines, wire_pools
 from guards.simulator.records import ClusterRecord, MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 from guards.simulator.wire import Object, build_object
 
@@ -11,7 +11,7 @@ def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
         case MachineRecord():
             return wire_machines.render_machine(record, capi, namespace)
         case MachineSetRecord():
-            return wire_pools.render_machine_set(record, capi, namespace)
+            return wire_deployments.render_machine_set(record, capi, namespace)
         case ClusterRecord():
             return wire_pools.render_cluster(record, capi, namespace)
         case PoolRecord(kind="TalosControlPlane"):
@@ -19,7 +19,7 @@ def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
         case PoolRecord(kind="KubeadmControlPlane"):
             return wire_kubeadm.render_control_plane(record, capi, namespace)
         case PoolRecord():
-            return wire_pools.render_deployment(record, capi, namespace)
+            return wire_deployments.render_deployment(record, capi, namespace)
         case ObjectRecord(kind="TalosConfig"):
             return wire_machines.render_talos_config(record, capi, namespace)
         case ObjectRecord(kind="KubeadmConfig"):

@@ -1,7 +1,6 @@
 """Simulated rollout faults without remediation: failing machines, slow Nodes and API outages.
 
-Each function schedules a fault in a rollout that has just begun. `context.leaving` is the first machine to be replaced,
-`context.newcomer` its successor, and `context.neighbour` an old machine that is still in service.
+Each function schedules a fault in a rollout that has just begun.
 """
 
 from functools import partial

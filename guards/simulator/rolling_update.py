@@ -30,12 +30,12 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
     # The old MachineSets may shrink as long as `min_available` machines remain.
     min_available = max(pool.replicas - max_unavailable, 0)
     staying = _count_staying(new, old, new_replicas)
-    available = new.available + sum(size.available for size in old)
+    available = new.available + sum(counts.available for counts in old)
     old_replicas = _scale_down(old, removable=staying - min_available, spare_available=available - min_available)
 
     planned = [new_replicas, *old_replicas]
     is_idle = all(
-        size.desired == size.existing == replicas for size, replicas in zip([new, *old], planned, strict=True)
+        counts.desired == counts.existing == replicas for counts, replicas in zip([new, *old], planned, strict=True)
     )
     if is_idle and new.available >= new.existing:
         return [new_replicas, *_break_deadlock(old)]
@@ -45,25 +45,25 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
 def _scale_up(new: ReplicaCounts, old: list[ReplicaCounts], *, desired: int, max_surge: int) -> int:
     """Return the replicas of the new MachineSet, which grows into all the room that maxSurge leaves."""
     # A deleting machine still takes up room.
-    occupied = sum(max(size.desired, size.existing) for size in [new, *old])
+    occupied = sum(max(counts.desired, counts.existing) for counts in [new, *old])
     room = max(desired + max_surge - occupied, 0)
     return min(new.desired + room, desired)
 
 
 def _count_staying(new: ReplicaCounts, old: list[ReplicaCounts], new_replicas: int) -> int:
     """Count the old replicas and the available new ones, less the deletions that are still pending."""
-    old_replicas = sum(size.desired for size in old)
+    old_replicas = sum(counts.desired for counts in old)
     new_available = min(new.desired, new.available)
-    old_leaving = sum(size.surplus_over(size.desired) for size in old)
+    old_leaving = sum(counts.surplus_over(counts.desired) for counts in old)
     new_leaving = new.surplus_over(min(new.desired, new_replicas))
     return old_replicas + new_available - old_leaving - new_leaving
 
 
 def _break_deadlock(old: list[ReplicaCounts]) -> list[int]:
     """Take one replica from the oldest MachineSet that has an unavailable machine, ignoring maxUnavailable."""
-    replicas = [size.desired for size in old]
-    for index, size in enumerate(old):
-        if size.available < size.existing:
+    replicas = [counts.desired for counts in old]
+    for index, counts in enumerate(old):
+        if counts.available < counts.existing:
             replicas[index] -= 1
             break
     return replicas
@@ -72,8 +72,8 @@ def _break_deadlock(old: list[ReplicaCounts]) -> list[int]:
 def _scale_down(old: list[ReplicaCounts], removable: int, spare_available: int) -> list[int]:
     """Scale down the old MachineSets, unavailable replicas first, and return their new replica counts."""
     budget = _ScaleDownBudget(removable, spare_available)
-    first_pass = [budget.shrink(size, size.desired, floor=size.available) for size in old]
-    return [budget.shrink(size, replicas, floor=0) for size, replicas in zip(old, first_pass, strict=True)]
+    first_pass = [budget.shrink(counts, counts.desired, floor=counts.available) for counts in old]
+    return [budget.shrink(counts, replicas, floor=0) for counts, replicas in zip(old, first_pass, strict=True)]
 
 
 @dataclass
@@ -83,17 +83,17 @@ class _ScaleDownBudget:
     spare_available: int
     """How many of those may be available machines."""
 
-    def shrink(self, size: ReplicaCounts, current: int, *, floor: int) -> int:
+    def shrink(self, counts: ReplicaCounts, current: int, *, floor: int) -> int:
         """Spend the budget to lower a MachineSet from `current` towards `floor`, and return its new replicas."""
         target = max(current - self.removable, floor)
         if target >= current:
             return current
 
         # The controller cannot choose the machine, so assume that each deletion hits an available one.
-        if size.available:
-            lowest_safe = min(size.existing - max(self.spare_available, 0), current)
+        if counts.available:
+            lowest_safe = min(counts.existing - max(self.spare_available, 0), current)
             target = max(target, lowest_safe)
-            self.spare_available -= min(size.available, size.surplus_over(target))
+            self.spare_available -= min(counts.available, counts.surplus_over(target))
         self.removable -= current - target
         return target
 

@@ -1,8 +1,8 @@
 """The simulator's implementation of the ManagementCluster and Clock interfaces of guards.kube.ports.
 
 The production steps run against a `Simulation` as they would against an API server. Its base class `World` has the
-state and the controllers, and keeps each Kubernetes object as a Python *record*, which `find` and `all` look up. This
-module adds the API on top. A request such as `get` takes three steps:
+state and the controllers, and keeps each Kubernetes object as a Python *record*.
+This module adds the API on top. A request such as `get` takes three steps:
 
 1. `_admit_request` fails if the API is unreachable, the kind is not served, or RBAC forbids the request.
 2. `_get_record` finds the record.

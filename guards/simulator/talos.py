@@ -4,8 +4,7 @@ A run uses it to reboot a stuck machine. It calls `ask` for the state of the mac
 one machine's answer, and then `reboot` on the channel that it gets.
 
 As on a real network, a request goes to an address. The *responder* is whichever machine has that address now, which
-need not be the intended one. A machine's `server` is its own address, and `world.virtual` maps each virtual IP to its
-holder. `apid`, named after Talos's API daemon, has the faults that were injected into a machine's answers.
+need not be the intended one.
 """
 
 from collections.abc import Iterable
@@ -50,7 +49,8 @@ _ERROR_TEXTS = {
 class SimulatedTalos:
     """A simulated Talos API client that implements the TalosMachines interface.
 
-    Set `roles`, `not_after` or `unusable` for credential faults; per-machine faults are in `MachineRecord.apid`.
+    Set `roles`, `not_after` or `credential_error` for credential faults.
+    Per-machine faults are in `MachineRecord.talos_api_faults`.
     """
 
     def __init__(self, world: World) -> None:

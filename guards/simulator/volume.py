@@ -10,8 +10,7 @@ class Volume:
     """Tracks the complete copies of the volume, to show whether a rollout would lose data.
 
     Deleting a machine destroys its copy. Once the successor is Ready, it takes `rebuild_seconds` to build a new one,
-    and succeeds only if another complete copy still exists by then. `wanted` is the initial number of copies, and
-    `fewest` the lowest number so far.
+    and succeeds only if another complete copy still exists by then.
     """
 
     def __init__(self, world: World, pool: PoolRecord, rebuild_seconds: float) -> None:

@@ -79,7 +79,7 @@ class World(ClusterState):
         Tests and the `rehearse` command use them to measure the cluster's true state.
         """
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
-        """The conditions and actions that were passed to `once` and have not fired yet."""
+        """The conditions and actions that were passed to `schedule_when` and have not fired yet."""
         self.enforce = enforce
         self.provider = provider
 

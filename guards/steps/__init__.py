@@ -11,7 +11,8 @@ from guards.parameters import SCOPES, Parameters
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.suspension import WAIT_STEP
-from guards.steps.ending import run_conclude, run_report
+from guards.steps.conclude import run_conclude
+from guards.steps.ending import run_report
 from guards.steps.environment import Environment
 from guards.steps.permissions import UNLISTED_CLUSTER_MESSAGE
 from guards.steps.preflight import GATE_TRIES, PREFLIGHT_POLL_INTERVAL, run_preflight

@@ -194,8 +194,8 @@ def test_progress_display_pod_exits_with_the_forbidden_code_if_rbac_denies_readi
 def test_exit_handler_calls_the_after_rollout_hooks_of_a_pool_only_if_its_rollout_has_started(
     monkeypatch, result, spec, pool, outcome
 ):
-    monkeypatch.setattr(steps.ending, "wait_for_run_result", Mock(return_value=result))
-    monkeypatch.setattr(steps.ending, "revoke_all", revoke := Mock(return_value=""))
+    monkeypatch.setattr(steps.conclude, "wait_for_run_result", Mock(return_value=result))
+    monkeypatch.setattr(steps.conclude, "revoke_all", revoke := Mock(return_value=""))
     workflow = {"spec": spec, "status": {"nodes": {"a": node("machine", inputs=inputs(pool=pool))}}}
     cluster, journal = Mock(get=Mock(return_value=workflow), now=lambda: NOON), OutputJournal()
     given = parameters(enforce=True, **hooks("workers/w", **{END: ["tidy"]}))
