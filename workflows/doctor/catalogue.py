@@ -40,6 +40,7 @@ from workflows.doctor.checks import (
     hooks,
     image,
     installed,
+    last_event,
     pod_security,
     programs,
     protection,
@@ -325,7 +326,7 @@ CHECKS = (
         name="last-event",
         requirement="the latest change of each control plane has started its run",
         inspect_command=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
-        evaluate=trigger.check_last_event,
+        evaluate=last_event.check_last_event,
         may_fail_during_startup=True,
     ),
     DoctorCheck(

@@ -74,10 +74,7 @@ def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> 
     A verdict with a failure is returned before the Workflow ends, because a pod that cannot start keeps the Workflow
     running until that pod times out.
     """
-    namespace = get_str(workflow, "metadata", "namespace")
-    name = get_str(workflow, "metadata", "name")
     phase = get_str(workflow, "status", "phase")
-
     last_pod = _find_last_step_pod(workflow)
     if get_str(last_pod, "templateName") == VERDICT_TEMPLATE:
         rows = parse_rows(get_output(last_pod, ROWS_OUTPUT))
@@ -85,6 +82,14 @@ def read_drill_rows(workflow: Object, now: datetime, submitted_at: datetime) -> 
         is_final = has_failure or phase == "Succeeded"
         if rows and is_final:
             return rows
+    return _rows_without_verdict(workflow, last_pod, now, submitted_at)
+
+
+def _rows_without_verdict(workflow: Object, last_pod: Object, now: datetime, submitted_at: datetime) -> list[DrillRow]:
+    """Return a failing row that says why the drill cannot reach a verdict, or no row if it still can."""
+    namespace = get_str(workflow, "metadata", "namespace")
+    name = get_str(workflow, "metadata", "name")
+    phase = get_str(workflow, "status", "phase")
 
     pod_message = get_str(last_pod, "message")
     if pod_message.startswith(CANNOT_START_PREFIX):

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from guards.shared.naming import policy_name
-from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
 from workflows.exporter.no_effect import ineffective_setting_notes
 from workflows.exporter.overlay import OVERLAY_ROOT
 from workflows.exporter.storage_notes import storage_conflict_warnings
 from workflows.exporter.volume_notes import external_volume_warnings
+from workflows.exporter.worker_notes import exemption_typo_notes, unknown_worker_notes, worker_order_notes
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
@@ -39,9 +39,9 @@ def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Ite
         if change.path.name == POLICY_FILE:
             yield from _removed_binding_notes(change)
 
-    yield from _unknown_worker_notes(site)
-    yield from _worker_order_notes(site)
-    yield from _exemption_typo_notes(site)
+    yield from unknown_worker_notes(site)
+    yield from worker_order_notes(site)
+    yield from exemption_typo_notes(site)
     yield from ineffective_setting_notes(site)
     yield from storage_conflict_warnings(site)
     yield from external_volume_warnings(site)
@@ -77,56 +77,3 @@ def _find_binding_names(prefix: str, text: str | None) -> set[str]:
     """Return the names of the policy bindings in an exported file that start with `prefix`."""
     pattern = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
     return set(re.findall(pattern, text or "", re.MULTILINE))
-
-
-def _unknown_worker_notes(site: Site) -> Iterator[str]:
-    """Yield a note for each name in `workerOrder` that is not a worker pool in the config file.
-
-    This is not an error, because the user may define more MachineDeployments in their own manifests.
-    """
-    for cluster in site.enforced:
-        pool_names = [pool.name for pool in cluster.workers]
-        # Without `replicas`, the entries only add settings to some pools, so the list is likely to be incomplete.
-        is_list_complete = any(pool.replicas for pool in cluster.workers)
-        for name in cluster.worker_order:
-            if name in pool_names:
-                continue
-            typo_hint = did_you_mean(name, pool_names)
-            if is_list_complete or typo_hint:
-                key = f"workerOrder of {cluster.namespace}/{cluster.name}"
-                yield f"{key}: {name} is not listed in its workers{typo_hint}"
-
-
-def _worker_order_notes(site: Site) -> Iterator[str]:
-    """Yield a note if pools do not roll out as `workers` lists them. Only entries with `replicas` set the order."""
-    for cluster in site.enforced:
-        if cluster.worker_order:
-            continue
-
-        pools = [pool for pool in cluster.workers if pool.name not in cluster.exempt.machine_deployments]
-        listed_order = [pool.name for pool in pools]
-        rollout_order = [pool.name for pool in pools if pool.replicas]
-        rollout_order += sorted(pool.name for pool in pools if not pool.replicas)
-        if rollout_order != listed_order:
-            yield (
-                f"the workers of {cluster.namespace}/{cluster.name} roll out in the order {', '.join(rollout_order)}; "
-                f"for the listed order, set workerOrder: [{', '.join(listed_order)}]"
-            )
-
-
-def _exemption_typo_notes(site: Site) -> Iterator[str]:
-    """Yield a "did you mean" note for each name under `exempt` that looks like a typo of a configured worker pool.
-
-    This is only a note, because the name may belong to a real pool that the user defines outside the config file.
-    """
-    for cluster in site.clusters:
-        pool_names = [pool.name for pool in cluster.workers]
-        exempt = cluster.exempt.machine_deployments
-        candidates = [name for name in pool_names if name not in exempt]
-        for name in exempt:
-            if name in pool_names:
-                continue
-            typo_hint = did_you_mean(name, candidates)
-            if typo_hint:
-                key = f"exempt.machineDeployments of {cluster.namespace}/{cluster.name}"
-                yield f"{key}: {name} is not listed in its workers{typo_hint}"

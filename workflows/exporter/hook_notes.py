@@ -12,10 +12,11 @@ import ast
 import re
 from collections.abc import Iterator
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.hooks import Phase
 from workflows.exporter.hook_account_notes import account_warnings
 from workflows.exporter.hook_image_notes import missing_module_warnings, missing_program_warnings
 from workflows.exporter.hook_status_notes import status_warnings
+from workflows.exporter.hook_value_notes import empty_value_warnings, used_values
 from workflows.manifests.hook_imports import (
     UNDEFINED_NAME_ADVICE,
     find_undefined_names,
@@ -23,10 +24,8 @@ from workflows.manifests.hook_imports import (
 )
 from workflows.manifests.hook_source import find_return_values
 from workflows.manifests.hook_tags import tag_warnings
-from workflows.manifests.hook_values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_code import find_hook_phases
 from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.hooks import Hook
 from workflows.site.prepared_input import pools_lacking_prepared_input
@@ -51,13 +50,13 @@ def _hook_warnings(site: Site, phase: Phase, hook: Hook, templates: dict[str, Ma
 
     yield from missing_module_warnings(site, hook, template)
     yield from missing_program_warnings(site, template)
-    yield from _empty_value_warnings(site, phase, hook, function)
+    yield from empty_value_warnings(site, phase, hook, function)
     for name in find_undefined_names(template):
         yield f"it uses {name}, which is not defined. Next: {UNDEFINED_NAME_ADVICE}"
     yield from tag_warnings(hook, template)
     yield from account_warnings(site, hook, template)
 
-    if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
+    if phase is Phase.AFTER_MACHINE and "prepared" in used_values(hook, function):
         yield from _missing_result_warnings(site, hook, templates)
     if function:
         # Only a `beforeMachine` hook has its result passed on, and only to `afterMachine` hooks.
@@ -74,50 +73,6 @@ def _find_user_function(template: Manifest) -> ast.FunctionDef | None:
     if not any(function.name == "_run_hook" for function in functions):
         return None  # the user wrote the whole script
     return next((function for function in functions if function.name != "_run_hook"), None)
-
-
-def _used_values(hook: Hook, function: ast.FunctionDef | None) -> list[str]:
-    """Return the values that a hook reads: as parameters, from `**values`, or from a container's variables."""
-    if function is None:
-        text = hook.container.model_dump_json() if hook.container else ""
-        return [name for name in HOOK_INPUTS if _mentions_value(text, name)]
-
-    variables = {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
-    parameters = {parameter.arg for parameter in function.args.args + function.args.kwonlyargs}
-    used = variables & parameters
-    if function.args.kwarg:
-        lookup = rf"\b{function.args.kwarg.arg}(?:\[|\.get\()['\"](\w+)"  # values["name"] or values.get("name")
-        used.update(re.findall(lookup, ast.unparse(function)))
-    return [name for name in HOOK_INPUTS if name in used]
-
-
-def _mentions_value(text: str, name: str) -> bool:
-    """Return whether the text refers to a hook value, as `ROLLOUT_MACHINE` and `inputs.parameters.machine` do."""
-    return bool(re.search(rf"ROLLOUT_{name.upper()}\b|inputs\.parameters\.{name}\b", text))
-
-
-def _empty_value_warnings(site: Site, phase: Phase, hook: Hook, function: ast.FunctionDef | None) -> Iterator[str]:
-    """Warn about a value that is always empty in the hook's phase, such as `successor` in `beforeMachine`.
-
-    There is no warning if the parameter is optional, and the same code also runs in a phase that sets the value.
-    """
-    required = list(hook.inputs)
-    if function:
-        required += _parameters_without_default(function.args)
-    for name in dict.fromkeys(required + _used_values(hook, function)):
-        phases = [phase] if name in required else find_hook_phases(site, hook)
-        if all(is_always_empty(name, candidate) for candidate in phases):
-            advice = f"use it only in {format_phases_with_value(name)}"
-            yield f"it uses {name}, which is always empty in {phase}. Next: {advice}"
-
-
-def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
-    first_default = len(signature.args) - len(signature.defaults)
-    for parameter in signature.args[:first_default]:
-        yield parameter.arg
-    for parameter, default in zip(signature.kwonlyargs, signature.kw_defaults, strict=True):
-        if default is None:
-            yield parameter.arg
 
 
 def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:

@@ -6,28 +6,24 @@ A Deployment can be tied to a Node in three ways: it can be scheduled nowhere el
 address, or it keeps data on the Node's disk.
 """
 
-import re
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe_object, get_list, get_str, get_str_dict, get_str_list
+from guards.kube.fields import describe_object, get_list, get_str
 from guards.kube.ports import Object
-from guards.storage.volumes import NODE, read_node
+from guards.storage.volumes import NODE
+from workflows.doctor.checks.node_addresses import check_addresses
 from workflows.doctor.checks.programs import find_deployments
-from workflows.doctor.dependencies import SIDERO_IMAGE, claims_of, config_maps_of, pod_spec, select_dependencies
+from workflows.doctor.dependencies import claims_of, pod_spec, select_dependencies
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT
+from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT
 from workflows.doctor.placement import REQUIRED_AFFINITY, find_placement
 from workflows.doctor.rows import ResultRow, good, warning_row
-from workflows.holding.deployments import find_container, read_flag
 
 _MANUAL = "docs/install.md#self-managed-clusters"
 _ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
-_MOVE_THE_ADDRESS = f"give it an address that moves between Nodes:\n{_MANUAL}"
 _MOVE_THE_DATA = f"give it a volume that other Nodes can mount:\n{_MANUAL}"
-_SIDERO_UNSET_VALUES = ("", "-")
-"""The values with which Sidero treats a flag as not set."""
 _SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run")
 """The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
 
@@ -57,7 +53,7 @@ def check_self_managed(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _check_deployment(facts: DoctorFacts, deployment: Object, nodes: list[Object]) -> Iterator[ResultRow]:
     try:
         yield from _check_placement(describe_object(deployment), pod_spec(deployment), nodes)
-        yield from _check_addresses(facts, deployment, nodes)
+        yield from check_addresses(facts, deployment, nodes)
         yield from _check_volumes(facts, deployment)
     except KubeError as error:
         yield warning_row(f"{describe_object(deployment)} could not be checked: {error}")
@@ -74,66 +70,6 @@ def _check_placement(subject: str, spec: Object, nodes: list[Object]) -> Iterato
         yield warning_row(f"{subject} can run {where}{reason}", _ALLOW_TWO_NODES)
     elif get_list(spec, "affinity", "podAffinity", REQUIRED_AFFINITY):
         yield warning_row(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
-
-
-def _check_addresses(facts: DoctorFacts, deployment: Object, nodes: list[Object]) -> Iterator[ResultRow]:
-    """Warn if the Deployment's settings contain the address of a single Node, or it announces its Node's address."""
-    node_by_address: dict[str, str] = {}
-    for node in map(read_node, nodes):
-        node_by_address |= dict.fromkeys(node.addresses, node.name)
-
-    for setting in _container_settings(facts, deployment):
-        if setting.upper().startswith("NO_PROXY="):
-            continue  # it lists hosts that need no proxy, not hosts that the Deployment needs
-        addresses = [host for host in _hosts_in(setting) if host in node_by_address]
-        # A list of several Nodes survives the loss of one. The setting is not printed: it may contain a password.
-        named_nodes = {node_by_address[address] for address in addresses}
-        if len(named_nodes) == 1:
-            address = addresses[0]
-            message = (
-                f"{describe_object(deployment)} depends on {address}, the address of Node {node_by_address[address]}"
-            )
-            yield warning_row(message, _MOVE_THE_ADDRESS)
-
-    if _announces_host_address(deployment):
-        message = (
-            f"{describe_object(deployment)} has no --api-endpoint, so it announces the address of its current Node"
-        )
-        yield warning_row(message, _MOVE_THE_ADDRESS)
-
-
-def _container_settings(facts: DoctorFacts, deployment: Object) -> Iterator[str]:
-    """Yield the arguments of each container, and its environment variables as NAME=VALUE. Secrets are not read."""
-    for container in get_list(pod_spec(deployment), "containers"):
-        yield from get_str_list(container, "command")
-        yield from get_str_list(container, "args")
-        for variable in get_list(container, "env"):
-            yield f"{get_str(variable, 'name')}={get_str(variable, 'value')}"
-
-    for use in config_maps_of(deployment):
-        config_map = facts.get(CONFIG_MAP, get_str(deployment, "metadata", "namespace"), use.name)
-        for key, value in get_str_dict(config_map or {}, "data").items():
-            if use.includes(key):
-                yield f"{key}={value}"
-
-
-def _hosts_in(setting: str) -> Iterator[str]:
-    """Yield each word of a setting that could be a host name or an IP address, without its port."""
-    for word in re.findall(r"[\w.:-]+", setting):
-        is_ipv6 = word.count(":") > 1
-        yield word if is_ipv6 else word.partition(":")[0]
-
-
-def _announces_host_address(deployment: Object) -> bool:
-    """Return whether the Deployment runs Sidero, and tells booting servers the IP address of its own Node.
-
-    Without `--api-endpoint`, Sidero announces the value of the environment variable API_ENDPOINT.
-    """
-    for variable in get_list(find_container(deployment, SIDERO_IMAGE) or {}, "env"):
-        source = get_str(variable, "valueFrom", "fieldRef", "fieldPath")
-        if get_str(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
-            return read_flag(deployment, "api-endpoint", image=SIDERO_IMAGE) in _SIDERO_UNSET_VALUES
-    return False
 
 
 def _is_system_path(path: str) -> bool:
