@@ -3,9 +3,8 @@
 There are three kinds of regression: a DaemonSet has no working pod on the new Node, a workload has fewer Ready
 pods than before, or the new Node lacks a label or resource that a workload needs.
 
-A `Workload` is an entry of the baseline, and so describes the past: `ready` is how many Ready pods it must have again,
-and `broken` is how many did not work even then. A `Controller` is the DaemonSet, Deployment or StatefulSet as it is
-now, read through the `WorkloadView`. A pod's `needs` are the labels and resources that it requires of a Node.
+A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
+StatefulSet as it is now.
 
 `find_regressions` takes each workload through these steps (`_check_workload`):
 

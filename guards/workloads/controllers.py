@@ -26,7 +26,7 @@ DEPLOYMENT = "Deployment"
 CONTROLLER_KINDS = (DAEMON_SET, DEPLOYMENT, "StatefulSet")
 _PLACEMENT_FIELDS = ("nodeName", "nodeSelector", "affinity", "tolerations")
 _DIGEST_CHARS = 8
-"""The length of `Controller.template`. It is stored with each baseline, whose size is limited."""
+"""The length of `Controller.scheduling_digest`. It is stored with each baseline, whose size is limited."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

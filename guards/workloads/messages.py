@@ -27,7 +27,10 @@ def broken_pod_regression(
     text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.unhealthy_reason, MAX_QUOTE_CHARS)})"
     remedies = [_suggest_kubectl_describe("pod", pod.name, pod.namespace)]
     for claim in claims:
-        text += f", and its claim {pod.namespace}/{claim.name} is bound to a volume of the replaced Node {claim.old_node_name}"
+        text += (
+            f", and its claim {pod.namespace}/{claim.name} "
+            f"is bound to a volume of the replaced Node {claim.old_node_name}"
+        )
         remedies.append(_claim_remedy(pod, claim))
     return Regression(f"{owner.namespace}/{owner.name}", text, node_name=pod.node_name, remedies=tuple(remedies))
 

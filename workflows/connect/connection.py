@@ -12,7 +12,7 @@ through GitOps, and only the kubeconfigs are written.
 4. Write the kubeconfigs to the *store*, which is a set of Secrets in the runs' namespace.
 5. Delete the accounts that are no longer needed.
 
-In the public methods, `client` reaches the workload cluster. `workload.management` reaches the management cluster.
+In the public methods, `client` reaches the workload cluster.
 """
 
 import re
