@@ -61,7 +61,8 @@ def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) 
         raise ValueError(f"--fault {text}: no machine of {candidates[0].name} is replaced in this rehearsal")
     if fault.required_replicas and fault.required_replicas != chosen_pool.replicas:
         raise ValueError(
-            f"--fault {text}: needs a pool of {fault.required_replicas} machines, {chosen_pool.name} has {chosen_pool.replicas}"
+            f"--fault {text}: needs a pool of {fault.required_replicas} machines, "
+            f"{chosen_pool.name} has {chosen_pool.replicas}"
         )
     return FaultInjection(fault, chosen_pool)
 

@@ -11,8 +11,8 @@ nodes. A run that would wait forever is ended by the watchdog, and counts as *he
       _wait                     spends the suspension, after which the preflight and _supervise run again
     _run_after_rollout_hooks
 
-A suspension lasts until a maintenance window opens or a person approves. `SimulatedEnvironment` plays that person, the hooks
-and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`. This
+A suspension lasts until a maintenance window opens or a person approves. `SimulatedEnvironment` plays that person,
+the hooks and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`. This
 class overrides its `publish`, `_order_hooks` and `_run_hook`.
 """
 

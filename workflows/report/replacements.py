@@ -52,17 +52,21 @@ def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
 
     A Machine updated in place twice gets two entries of the same name.
     """
-    entries: list[Replacement] = []
+    replacements: list[Replacement] = []
+    open_positions: dict[str, int] = {}
     for event in events:
-        unfinished = next((entry for entry in entries if entry.name == event.name and entry.closed_at is None), None)
-        if unfinished:
-            entries[entries.index(unfinished)] = _entry_after(event, opened_at=unfinished.opened_at)
+        if event.name in open_positions:
+            position = open_positions.pop(event.name)
+            replacements[position] = _replacement_after(event, opened_at=replacements[position].opened_at)
         else:
-            entries.append(_entry_after(event, opened_at=None))
-    return entries
+            position = len(replacements)
+            replacements.append(_replacement_after(event, opened_at=None))
+        if event.open:
+            open_positions[event.name] = position
+    return replacements
 
 
-def _entry_after(event: ReplacementChanged, opened_at: datetime | None) -> Replacement:
+def _replacement_after(event: ReplacementChanged, opened_at: datetime | None) -> Replacement:
     """Return the replacement as this event leaves it. `opened_at` is its start according to the earlier events."""
     return Replacement(
         name=event.name,
