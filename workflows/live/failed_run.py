@@ -1,8 +1,8 @@
 """The notice that says why the last run did not succeed, and what to do about it.
 
 The input is a `Situation`: the cluster's state, its Lease and its runs, as the CLI has just read them. In the
-`RunFailure` of the last run, `rules` has the IDs of the rules that refused the run. It is empty after any other ending,
-such as a timeout. `needs_commit` says that one of those rules can be satisfied only by a change in git.
+`RunFailure` of the last run, `refusal_rule_ids` has the IDs of the rules that refused the run. It is empty after any
+other ending, such as a timeout. `needs_commit` says that one of those rules can be satisfied only by a change in git.
 
 The advice depends on the first of these cases that applies:
 

@@ -1,8 +1,8 @@
 """Tell the caller of `simulate` how the simulation differs from a real run.
 
 A simulation assumes that health checks and preconditions pass, so it can succeed where a real rollout would stop.
-`list_unsimulated_config` names what was assumed or left out. The other functions produce warnings for results that could
-mislead, such as a test that passes only because its fault never happened.
+`list_unsimulated_config` names what was assumed or left out. The other functions produce warnings for results that
+could mislead, such as a test that passes only because its fault never happened.
 """
 
 from collections.abc import Iterator

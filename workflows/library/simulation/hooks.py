@@ -5,8 +5,8 @@
 - Otherwise no code runs, and the hook is *assumed* to succeed.
 
 `simulate` creates one `SimulatedHooks`, which validates both arguments before the run starts. `call` then takes the
-place of the hook's pod at each attempt. After the run, `describe_unexecuted_hooks` and `warnings` tell the test's author what
-the simulation has not proved.
+place of the hook's pod at each attempt. After the run, `describe_unexecuted_hooks` and `warnings` tell the test's
+author what the simulation has not proved.
 
 A hook's *values* are its inputs: those that the run supplies, such as `machine`, and the constants under `with` in the
 config file.
