@@ -28,7 +28,10 @@ def test_import_linter_contracts_are_kept() -> None:
 @pytest.mark.thorough
 def test_core_imports_only_allowlisted_modules_without_io() -> None:
     """The decision code in guards/core may import only listed modules. A denylist would miss new ways to do I/O."""
-    pure = "collections collections.abc contextlib dataclasses datetime enum functools hashlib http ipaddress itertools json math "
+    pure = (
+        "collections collections.abc contextlib dataclasses datetime enum "
+        "functools hashlib http ipaddress itertools json math "
+    )
     pure += "operator re shlex statistics typing urllib.parse zoneinfo"
     nodes = [node for file in (ROOT / "guards/core").rglob("*.py") for node in ast.walk(ast.parse(file.read_text()))]
     imported = {str(node.module) for node in nodes if isinstance(node, ast.ImportFrom)}

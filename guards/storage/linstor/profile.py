@@ -43,7 +43,8 @@ def profile(entry: StorageEntry) -> StorageProfile:
             AccessRule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
             AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
         ),
-        manual_cleanup_message="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
+        manual_cleanup_message="check that `linstor storage-pool list` shows the old "
+        "Node's pools on the successor, and that "
         "`linstor node list` shows no offline node",
         testing_caveat="tested only against a stand-in; no real LINSTOR has run",
     )

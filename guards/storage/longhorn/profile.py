@@ -57,7 +57,8 @@ def profile(entry: StorageEntry) -> StorageProfile:
         pdb_waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
         read_access_rules=tuple(_reader_grants(namespace, wiped=wiped)),
         write_access_rules=write_grants if wiped else (),
-        manual_cleanup_message="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
+        manual_cleanup_message="on the old Longhorn Node, disable scheduling and delete "
+        "the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
         skipped_drain_message=f"Longhorn's {DRAIN_POLICY} neither moves nor protects its replicas",
         testing_caveat="tried once with Longhorn's controllers and webhooks; no volume was ever attached or rebuilt",

@@ -92,7 +92,8 @@ def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Pa
     for disk in node.disks:
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
-                f"Longhorn cannot read disk {disk.path} of Node {node.name}: {disk.ready_condition.message or 'no status yet'}. "
+                f"Longhorn cannot read disk {disk.path} of Node {node.name}: "
+                f"{disk.ready_condition.message or 'no status yet'}. "
                 f"Next: mount it, or change it with {_edit_command(state, node)}"
             )
     return None
@@ -109,7 +110,8 @@ def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
         if not disk.is_wiped:
             raise Refused(
                 f"Disk {disk.path} ({uuid}) of Longhorn Node {node.name} is neither back nor reported as wiped: "
-                f"{disk.ready_condition.message or 'no status'}. Next: mount it, or remove it with {_edit_command(state, node)}"
+                f"{disk.ready_condition.message or 'no status'}. Next: mount it, "
+                f"or remove it with {_edit_command(state, node)}"
             )
     return True
 

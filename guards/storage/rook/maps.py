@@ -124,7 +124,10 @@ def find_data_risk(current_map: OsdMap, all_groups: Sequence[PlacementGroup], re
     for number, pool in current_map.pools_by_id.items():
         pool_groups = [group for group in all_groups if group.pool_id == number]
         if len(pool_groups) < pool.placement_group_count:
-            return f"the manager knows {len(pool_groups)} of the {pool.placement_group_count} placement groups of pool {pool.name}"
+            return (
+                f"the manager knows {len(pool_groups)} of the {pool.placement_group_count} "
+                f"placement groups of pool {pool.name}"
+            )
         for group in pool_groups:
             if risk := _find_group_risk(group, pool, remaining_osds):
                 return f"placement group {group.name} of pool {pool.name} {risk}"

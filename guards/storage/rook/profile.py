@@ -91,7 +91,8 @@ def profile(entry: StorageEntry) -> StorageProfile:
         ),
         write_access_rules=tuple(_write_grants(namespace, wiped=wiped)),
         testing_caveat="tested with Rook 1.16 on nodes in containers, without a CSI driver",
-        manual_cleanup_message="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
+        manual_cleanup_message="Once `ceph status` shows every placement group active, "
+        "purge each OSD whose disk is gone with "
         f"`kubectl rook-ceph -n {namespace} rook purge-osd ID --force`.",
     )
 

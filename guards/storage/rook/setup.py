@@ -67,7 +67,10 @@ def find_stranded_monitors(namespace: str, monitors: Iterable[CephDaemon]) -> It
             continue
 
         name = f"rook-ceph-mon-{monitor.name}"
-        cause = f"{namespace}/{name} is down, and its address {monitor.public_address} is not that of Node {monitor.node_name}"
+        cause = (
+            f"{namespace}/{name} is down, "
+            f"and its address {monitor.public_address} is not that of Node {monitor.node_name}"
+        )
         stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
         text = f"if the address of Node {monitor.node_name} has changed, stop the monitor, so that Rook replaces it"
         yield Obstacle(name, cause, (safe_remedy(text, stop),))
