@@ -17,8 +17,7 @@ A *pool* here is a storage pool on a Node.
 - `Evacuate`: can the evacuation start (`_check_node`), would the successor get the same pools, and does another Node
   have room for each replica (`_check_evacuation`)?
 
-The argument `disks` says whether a replacement wipes or keeps a machine's data disks. `volume.disks` is something else:
-the volume's replicas that have a disk. Those of them that have all the data and will keep it are `volume.copies`.
+The argument `disks` says whether a replacement wipes or keeps a machine's data disks.
 `state.is_from_metrics` means that LINSTOR's API needs a client certificate, so its metrics were read instead.
 """
 

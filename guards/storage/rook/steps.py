@@ -8,8 +8,8 @@
 An OSD is the Ceph daemon for one disk, and the toolbox runs `ceph` commands.
 
 The step before the machine calls `record` and `prepare`. The step after it calls `discard` for wiped disks or
-`await_return` for kept ones, then `capacity`, `prompt` if OSDs stay missing, and finally `release`. These functions
-only read: the step applies the actions that they return.
+`await_return` for kept ones, then `capacity`, `plan_disk_rescan` if OSDs stay missing, and finally `release`.
+These functions only read: the step applies the actions that they return.
 """
 
 from dataclasses import asdict, replace
