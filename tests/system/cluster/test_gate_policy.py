@@ -85,7 +85,7 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
     names = dict.fromkeys(("name", "removed_machine_name", "successor_name", "wait_message"), "w-1")
     departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
     hooks = {"permitted_departure": departure, "departures_awaiting_hooks": (departure, Departure("w-0"))}
-    texts = dict.fromkeys(("kind", "namespace", "name", "template", "selector"), "a")
+    texts = dict.fromkeys(("kind", "namespace", "name", "node_selection_hash", "pod_selector"), "a")
     workload = Workload(
         required_ready_count=2,
         previously_broken_count=1,
@@ -97,7 +97,9 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
     record = Replacement(
         pool_key="workers/w", cause=Cause.PERMIT, workload_baseline=baseline, **times, **flags, **names, **hooks
     )
-    assert {*times, *flags, *names, *hooks, "pool", "cause", "baseline"} == {field.name for field in fields(record)}
+    assert {*times, *flags, *names, *hooks, "pool_key", "cause", "workload_baseline"} == {
+        field.name for field in fields(record)
+    }
     wanted = {
         "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, required_ready_replicas=3),),
         "current_set_names": {"w": "current"},
