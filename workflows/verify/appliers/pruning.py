@@ -61,6 +61,8 @@ def predict_pruning(item: Object, before: Object | None, after: Object | None) -
         is_protected = "Prune=false" in _sync_options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
         return PruneOutcome.KEPT if is_protected else PruneOutcome.DELETED
     if before.kind == "Application":
+        if after is None:
+            return _predict_argo_cd_cascade(item, before)
         return _predict_argo_cd_pruning(item, before, after)
     if before.kind == "HelmRelease":
         return PruneOutcome.KEPT if _is_kept_by_helm(item) else PruneOutcome.DELETED
@@ -87,22 +89,23 @@ def _deletes_its_objects(kustomization: Object) -> bool:
     return policy != "Orphan"
 
 
-def _predict_argo_cd_pruning(item: Object, before: Object, after: Object | None) -> PruneOutcome:
-    """Return what Argo CD does with an object that left its Application, or whose Application is deleted."""
-    if after is None:
-        finalizers = before.root.items("metadata", "finalizers")
-        cascades = any(finalizer.text().startswith(CASCADE_FINALIZER) for finalizer in finalizers)
-        if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
-            return PruneOutcome.KEPT
-        option = "Delete"
-        automatic = True
-    else:
-        option = "Prune"
-        automatic = _prunes_automatically(before) or _prunes_automatically(after)
-
-    if f"{option}=false" in _sync_options(item):
+def _predict_argo_cd_cascade(item: Object, application: Object) -> PruneOutcome:
+    """Return what Argo CD does with an object whose Application is deleted."""
+    finalizers = application.root.items("metadata", "finalizers")
+    if not any(finalizer.text().startswith(CASCADE_FINALIZER) for finalizer in finalizers):
         return PruneOutcome.KEPT
-    if automatic and f"{option}=confirm" not in _sync_options(item):
+    # Argo CD honors Helm's annotation too, and leaves CRDs out of a cascading deletion.
+    if _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition" or "Delete=false" in _sync_options(item):
+        return PruneOutcome.KEPT
+    return PruneOutcome.ON_REQUEST if "Delete=confirm" in _sync_options(item) else PruneOutcome.DELETED
+
+
+def _predict_argo_cd_pruning(item: Object, before: Object, after: Object) -> PruneOutcome:
+    """Return what Argo CD does with an object that left its Application."""
+    is_automatic = _prunes_automatically(before) or _prunes_automatically(after)
+    if "Prune=false" in _sync_options(item):
+        return PruneOutcome.KEPT
+    if is_automatic and "Prune=confirm" not in _sync_options(item):
         return PruneOutcome.DELETED
     return PruneOutcome.ON_REQUEST
 

@@ -1,13 +1,14 @@
 """Guess which management cluster each top-level Argo CD Application or Flux Kustomization belongs to.
 
-A user applies these top-level objects by hand, so the repository does not name their cluster. By default, those in the
-same folder are assumed to belong to the same cluster.
+These objects are the *roots*. A user applies them by hand from an *entry point*, a file or a kustomization folder, so
+the repository does not name their cluster. The guess has two steps:
 
-Some objects, such as `argocd-cm`, exist only once in a cluster. If two top-level objects both define one, they must
-belong to different clusters. Each of their files is then assigned to the first cluster where it causes no such clash.
+1. If the roots seem to span several clusters, each folder counts as one cluster.
+2. A *singleton*, such as `argocd-cm`, exists only once in a cluster. If two entry points each have their own definition
+   of one, their group is split: each entry point goes to the first cluster that has none of its objects.
 
 Other duplicates are treated as likely mistakes, not as signs of a second cluster. For example, a pool is defined twice
-when someone copies a cluster's folder without renaming the pool. And if two top-level objects apply the same file, one
+when someone copies a cluster's folder without renaming the pool. And if two roots apply the same file, one
 of them is usually redundant.
 """
 
@@ -31,13 +32,15 @@ counts.
 
 Two files that define the same such object must be meant for different management clusters.
 """
+_MANAGEMENT_CLUSTER = ""
+"""The destination that stands for the management cluster itself."""
 
 
 class _DeployedObject(NamedTuple):
     """Identifies an object in one cluster."""
 
     destination: str
-    """Empty for the management cluster itself."""
+    """The ID of the cluster to which the object is applied."""
     key: ObjectKey
 
 
@@ -64,23 +67,23 @@ class RootApplier:
 
 
 def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, str]:
-    """Map each top-level Application or Kustomization to an identifier of its management cluster.
+    """Map each root to the ID of its management cluster.
 
-    The identifier is "" if the clusters cannot be distinguished.
+    The ID is "" if the clusters cannot be distinguished.
     """
     has_several_clusters = _span_several_clusters(roots)
     roots_by_folder = group_pairs((root.folder if has_several_clusters else "", root) for root in roots)
 
     cluster_by_root: dict[RootApplier, str] = {}
     for folder, roots_in_folder in roots_by_folder.items():
-        entry_points = group_pairs((root.entry_point_path, root) for root in roots_in_folder)
-        for entry_point, cluster_id in _cluster_ids(folder, entry_points).items():
-            cluster_by_root |= dict.fromkeys(entry_points[entry_point], cluster_id)
+        roots_by_entry_point = group_pairs((root.entry_point_path, root) for root in roots_in_folder)
+        for entry_point, cluster_id in _cluster_ids(folder, roots_by_entry_point).items():
+            cluster_by_root |= dict.fromkeys(roots_by_entry_point[entry_point], cluster_id)
     return cluster_by_root
 
 
 def _span_several_clusters(roots: list[RootApplier]) -> bool:
-    """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
+    """Return whether the roots belong to more than one management cluster.
 
     That is assumed if two of them have the same name, or if more than one folder holds an app-of-apps (one that deploys
     further Applications or Kustomizations).
@@ -91,17 +94,19 @@ def _span_several_clusters(roots: list[RootApplier]) -> bool:
     return has_duplicate_names or len(app_of_apps_folders) > 1
 
 
-def _cluster_ids(folder: str, entry_points: dict[str, list[RootApplier]]) -> dict[str, str]:
-    """Map each manually applied file or kustomization in `folder` to an ID of its guessed management cluster.
+def _cluster_ids(folder: str, roots_by_entry_point: dict[str, list[RootApplier]]) -> dict[str, str]:
+    """Map each entry point in `folder` to an ID of its guessed management cluster.
 
     The repository does not name these clusters. The first cluster's ID is the folder's name, so it stays the same when
     a second cluster is added.
     """
-    if len(entry_points) == 1:
-        return dict.fromkeys(entry_points, folder)
-    all_definitions = {entry_point: dict(_definitions(roots)) for entry_point, roots in sorted(entry_points.items())}
-    if not _have_conflicting_singletons(list(all_definitions.values())):
-        return dict.fromkeys(entry_points, folder)
+    if len(roots_by_entry_point) == 1:
+        return dict.fromkeys(roots_by_entry_point, folder)
+    all_definitions = {
+        entry_point: dict(_definitions(roots)) for entry_point, roots in sorted(roots_by_entry_point.items())
+    }
+    if not _have_clashing_singletons(list(all_definitions.values())):
+        return dict.fromkeys(roots_by_entry_point, folder)
     return _separate_clashes(folder, all_definitions)
 
 
@@ -120,9 +125,12 @@ def _separate_clashes(folder: str, all_definitions: dict[str, DefinitionPaths]) 
 
 
 def _definitions(roots: list[RootApplier]) -> Iterator[tuple[_DeployedObject, str]]:
-    """Yield the roots and the checked or singleton objects that they deploy, each with the path that defines it."""
+    """Yield the roots and the objects that they deploy, each with the path that defines it.
+
+    Only singletons and the kinds that `verify` checks are included.
+    """
     for root in roots:
-        yield _DeployedObject(destination="", key=root.manifest.key), root.entry_point_path
+        yield _DeployedObject(destination=_MANAGEMENT_CLUSTER, key=root.manifest.key), root.entry_point_path
         for applier in root.appliers:
             if not applier.is_suspended:
                 yield from _applier_definitions(applier)
@@ -137,17 +145,13 @@ def _applier_definitions(applier: Applier) -> Iterator[tuple[_DeployedObject, st
                 yield _DeployedObject(applier.destination_cluster_id, applier.object_key(item)), path
 
 
-def _have_conflicting_singletons(all_definitions: list[DefinitionPaths]) -> bool:
-    """Return whether these top-level Applications or Kustomizations must belong to different management clusters.
-
-    They must if each has its own definition of an object that exists only once per cluster, such as the ConfigMap
-    argocd-cm.
-    """
-    seen: DefinitionPaths = {}
+def _have_clashing_singletons(all_definitions: list[DefinitionPaths]) -> bool:
+    """Return whether two entry points take the same singleton from different paths."""
+    first_paths: DefinitionPaths = {}
     for definitions in all_definitions:
         for deployed, path in definitions.items():
             if _is_singleton(deployed.key):
-                first_path = seen.setdefault(deployed, path)
+                first_path = first_paths.setdefault(deployed, path)
                 if path != first_path:
                     return True
     return False

@@ -44,7 +44,7 @@ VariableSource = tuple[YamlNode, Object | None]
 """A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
 
 
-class _Unknowns:
+class _UncertainVariables:
     """The variables of one object that only an unreadable source can define."""
 
     def __init__(self) -> None:
@@ -78,23 +78,23 @@ class PostBuildVariables:
         self.values |= {key: _format_scalar(node).replace("\n", "") for key, node in pairs.items()}
 
     def substitute(self, item: Object) -> Object:
-        """Return the object with its variables substituted, and record those that are invalid, unset or unknown."""
+        """Return the object with its variables substituted, and record those that are invalid, unset or uncertain."""
         opt_outs = [item.root.text("metadata", field, _OPT_OUT_KEY) for field in ("labels", "annotations")]
         if "disabled" in opt_outs:
             return item
         if not self.values and not self.unreadable_source_names:  # Flux skips substitution without variables
             return item
 
-        unknowns = _Unknowns()
-        root = item.root.map_scalars(lambda node: self._substitute_scalar(node, unknowns))
-        filled = Object(root, item.former_names)
-        if item.is_checked_kind:  # only the variables of checked objects are worth a warning
-            self.uncertain_names |= unknowns.names
-        if unknowns.without_default:
-            self.unresolved_object_keys.add(filled.key)
-        return filled
+        uncertain = _UncertainVariables()
+        root = item.root.map_scalars(lambda node: self._substitute_scalar(node, uncertain))
+        substituted = Object(root, item.former_names)
+        if item.is_checked_kind:  # warn only about the kinds that `verify` checks
+            self.uncertain_names |= uncertain.names
+        if uncertain.without_default:
+            self.unresolved_object_keys.add(substituted.key)
+        return substituted
 
-    def _substitute_scalar(self, node: YamlNode, unknowns: _Unknowns) -> YamlNode:
+    def _substitute_scalar(self, node: YamlNode, uncertain: _UncertainVariables) -> YamlNode:
         """Substitute the variables in a scalar.
 
         Flux reparses the YAML afterwards, so a quoted number becomes a number.
@@ -103,30 +103,30 @@ class PostBuildVariables:
             return node
 
         text = node.value
-        for _ in range(MAX_NESTING):
-            text = _VARIABLE.sub(lambda match: self._expand_variable(match, node, unknowns), text)
+        for _ in range(MAX_NESTING):  # each pass expands the innermost variables
+            text = _VARIABLE.sub(lambda match: self._expand_variable(match, node, uncertain), text)
         if "${" in text:
             self.invalid_nodes.append(node)
         text = text.replace(_LITERAL_DOLLAR, "$").replace(_UNRESOLVED_DOLLAR, "$")
         return YamlNode(parse_plain_scalar(text), node.place, node.style)
 
-    def _expand_variable(self, match: re.Match[str], node: YamlNode, unknowns: _Unknowns) -> str:
+    def _expand_variable(self, match: re.Match[str], node: YamlNode, uncertain: _UncertainVariables) -> str:
         """Return the text that replaces one match of `_VARIABLE`, and record the variable if it has no known value."""
-        name, case, default_operator, default, function, argument = match.groups()
+        name, case_operator, default_operator, default, function, argument = match.groups()
         if name is None:  # the match is `$$`
             return _LITERAL_DOLLAR
 
         if name not in self.values and self.unreadable_source_names:
-            unknowns.names.add(name)
+            uncertain.names.add(name)
             if not default:
-                unknowns.without_default.add(name)
+                uncertain.without_default.add(name)
                 return _UNRESOLVED_DOLLAR + match[0].removeprefix("$")
         elif name not in self.values and not default_operator:
             self.unset_nodes_by_name.setdefault(name, node)
 
         value = self.values.get(name, "")
-        if case:
-            return apply_case_operator(value, case)
+        if case_operator:
+            return apply_case_operator(value, case_operator)
         if function:
             return apply_string_function(value, function, argument)
         return value or default or ""

@@ -5,6 +5,7 @@ their fields in the same order. They are paired by position, because a path may 
 """
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from workflows.verify.edits.consequences import EditConsequence, Effect, short_field_name
 from workflows.verify.edits.stored import defaulted_spec
@@ -14,11 +15,18 @@ from workflows.verify.objects import Object
 _MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
 
+class _Field(NamedTuple):
+    path: FieldPath
+    text: str
+    """The value as it is compared and shown. Empty if the field is absent."""
+
+
 def find_field_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
-    for (path, value), (_, old_value) in zip(_compared_fields(new), _compared_fields(old), strict=True):
-        if value != old_value:
-            text = f"{short_field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
-            yield EditConsequence(Effect.REPLACES, path, text)
+    """Yield a consequence for each compared field that differs between two manifests of a pool."""
+    for new_field, old_field in zip(_compared_fields(new), _compared_fields(old), strict=True):
+        if new_field.text != old_field.text:
+            text = f"{short_field_name(new_field.path)} {old_field.text or 'absent'} → {new_field.text or 'absent'}"
+            yield EditConsequence(Effect.REPLACES, new_field.path, text)
 
 
 def pool_version(pool: Object) -> str:
@@ -32,9 +40,9 @@ def _version_path(pool: Object) -> tuple[str, ...]:
     return pool.control_plane_adapter.version_path if pool.control_plane_adapter else (*_MACHINE_SPEC_PATH, "version")
 
 
-def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
+def _compared_fields(pool: Object) -> Iterator[_Field]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
-    yield _version_path(pool), pool_version(pool)
+    yield _Field(_version_path(pool), pool_version(pool))
 
     if pool.control_plane_adapter:  # a control plane
         yield from _reference_fields(pool, pool.control_plane_adapter.infrastructure_path)
@@ -42,23 +50,23 @@ def _compared_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
         yield from _deployment_fields(pool)
 
 
-def _deployment_fields(pool: Object) -> Iterator[tuple[FieldPath, str]]:
+def _deployment_fields(pool: Object) -> Iterator[_Field]:
     yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "bootstrap", "configRef"))
     yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "infrastructureRef"))
 
     secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
     if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
-        yield secret_path, pool.root.text(*secret_path) or '""'
+        yield _Field(secret_path, pool.root.text(*secret_path) or '""')
     else:
-        yield secret_path, ""
+        yield _Field(secret_path, "")
     domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
-    yield domain_path, pool.root.text(*domain_path)
+    yield _Field(domain_path, pool.root.text(*domain_path))
 
 
-def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[tuple[FieldPath, str]]:
+def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[_Field]:
     if pool.root.at(*path, "apiVersion"):  # the controller compares only the group, not the version
-        yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
+        yield _Field((*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0])
     else:
-        yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
+        yield _Field((*path, "apiGroup"), pool.root.text(*path, "apiGroup"))
     for key in ("kind", "name"):
-        yield (*path, key), pool.root.text(*path, key)
+        yield _Field((*path, key), pool.root.text(*path, key))

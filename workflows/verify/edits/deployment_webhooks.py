@@ -26,11 +26,12 @@ _LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
 def check_machine_deployment(deployment: Object) -> Iterator[AdmissionViolation]:
-    template = ("spec", "template", "spec")
-    if deployment.root.text("spec", "clusterName") != deployment.root.text(*template, "clusterName"):
-        yield AdmissionViolation((*template, "clusterName"), "must equal spec.clusterName")
-    if not any(dict_at(deployment.plain_data, *template, "bootstrap").values()):
-        yield AdmissionViolation((*template, "bootstrap"), "must have configRef or dataSecretName")
+    """Check the cluster name, bootstrap source, skipped preflight checks, rolling update and selector."""
+    machine_spec_path = ("spec", "template", "spec")
+    if deployment.root.text("spec", "clusterName") != deployment.root.text(*machine_spec_path, "clusterName"):
+        yield AdmissionViolation((*machine_spec_path, "clusterName"), "must equal spec.clusterName")
+    if not any(dict_at(deployment.plain_data, *machine_spec_path, "bootstrap").values()):
+        yield AdmissionViolation((*machine_spec_path, "bootstrap"), "must have configRef or dataSecretName")
 
     skipped = deployment.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
     unknown_checks = [name for name in skipped if name and name not in _PREFLIGHT_CHECKS]
@@ -50,32 +51,32 @@ def check_machine_deployment(deployment: Object) -> Iterator[AdmissionViolation]
 def _check_selector(deployment: Object) -> Iterator[AdmissionViolation]:
     """Check that a MachineDeployment's selector is valid, and matches the labels of its own Machine template."""
     spec = defaulted_spec(deployment)
-    # The webhook adds the labels that name the MachineDeployment and its cluster.
+    # The webhook adds the MachineDeployment's name as a label. It also writes the cluster label, so that is skipped.
     labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: deployment.name}
     match_labels = dict_at(spec, "selector", "matchLabels")
-    matches = [
+    requirements_met = [
         labels.get(key) == value or has_placeholder(value)
         for key, value in match_labels.items()
         if key != CLUSTER_LABEL
     ]
 
-    for number, expression in enumerate(list_at(spec, "selector", "matchExpressions")):
+    for index, expression in enumerate(list_at(spec, "selector", "matchExpressions")):
         key = str(value_at(expression, "key"))
         operator = value_at(expression, "operator")
         values = list_at(expression, "values")
         fitting_operators = ("In", "NotIn") if values else ("Exists", "DoesNotExist")
         if operator not in fitting_operators:
-            path = ("spec", "selector", "matchExpressions", number)
+            path = ("spec", "selector", "matchExpressions", index)
             yield AdmissionViolation(path, "has an operator that does not fit its values")
         elif key != CLUSTER_LABEL:
-            matches.append(meets_expression(labels.get(key), operator, values))
+            requirements_met.append(meets_expression(labels.get(key), operator, values))
 
-    if not all(matches):
+    if not all(requirements_met):
         yield AdmissionViolation(_LABELS_PATH, "must match spec.selector")
 
 
 def check_dropped_labels(deployment: Object, old: Object) -> Iterator[AdmissionViolation]:
-    """Object to removing the template's `labels` from a MachineDeployment that has the default selector.
+    """Reject removing the template's `labels` from a MachineDeployment that has the default selector.
 
     A client-side apply removes the whole mapping, with the labels that the webhook added for the selector.
     """

@@ -33,18 +33,18 @@ def predict_consequences(new: Object, old: Object) -> list[EditConsequence]:
     if new.is_scaled_to_zero or old.is_scaled_to_zero:
         return []
 
-    effects = [
+    consequences = [
         *find_field_effects(new, old),
         *_rollout_after_effects(new, old),
         *find_resume_effects(new, old),
         *_remediation_effects(new, old),
     ]
     if new.control_plane_adapter and new.kind in KUBEADM_CONFIG_PATHS:
-        effects += find_kubeadm_effects(new, old, new.control_plane_adapter.config_path)
-        effects += _certificate_effects(new, old)
+        consequences += find_kubeadm_effects(new, old, new.control_plane_adapter.config_path)
+        consequences += _certificate_effects(new, old)
     elif new.control_plane_adapter:
-        effects += _talos_effects(new, old, new.control_plane_adapter)
-    return list(dict.fromkeys(effects))
+        consequences += _talos_effects(new, old, new.control_plane_adapter)
+    return list(dict.fromkeys(consequences))  # without duplicates
 
 
 def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
@@ -55,10 +55,10 @@ def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence
     if not path or not value or value == old_value:
         return
 
-    date = parse_timestamp(value)
-    if date and date == parse_timestamp(old_value):  # the same time, written differently
+    rollout_time = parse_timestamp(value)
+    if rollout_time and rollout_time == parse_timestamp(old_value):  # the same time, written differently
         return
-    if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
+    if rollout_time and abs(rollout_time - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
         yield EditConsequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
     else:
         quoted = value[:_MAX_QUOTED_CHARS]
@@ -67,14 +67,15 @@ def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence
 
 
 def _rollout_after_path(pool: Object) -> FieldPath:
+    """Return the path of `rollout.after`. Empty if this kind of pool has no such field."""
     adapter = pool.control_plane_adapter
     return adapter.rollout_after_path if adapter else rollout_after_path(pool.version)
 
 
 def find_resume_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
-    for find_hold_field in (find_pause_field, _find_on_delete_field):
-        if (path := find_hold_field(old)) and not find_hold_field(new):
+    for find_blocking_field in (find_pause_field, _find_on_delete_field):
+        if (path := find_blocking_field(old)) and not find_blocking_field(new):
             field = short_field_name(path)
             text = f"{field} no longer holds it back: machines that an earlier change outdated are replaced"
             yield EditConsequence(Effect.MAY_REPLACE, path, text)
@@ -88,6 +89,7 @@ def find_pause_field(manifest: Object) -> FieldPath:
 
 
 def _find_on_delete_field(pool: Object) -> FieldPath:
+    """Return the path of the strategy's type if it is OnDelete, or else an empty path."""
     adapter = pool.control_plane_adapter
     strategy_path = adapter.strategy_path if adapter else deployment_strategy_path(pool.version)
     path = (*strategy_path, "type")
@@ -103,6 +105,7 @@ def _remediation_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
 
 
 def _certificate_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
+    """Yield the effect of a new or higher `certificatesExpiryDays`. A lower one makes no further machine due."""
     path, days = read_certificate_expiry_days(new)
     _, old_days = read_certificate_expiry_days(old)
     is_lowered = type(days) is int and type(old_days) is int and days < old_days
@@ -113,16 +116,16 @@ def _certificate_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
 
 def read_certificate_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
     """Return the path and the value of a kubeadm control plane's `certificatesExpiryDays`."""
-    before = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
-    path = ("spec", *before, "certificatesExpiryDays")
+    parent_path = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
+    path = ("spec", *parent_path, "certificatesExpiryDays")
     return path, value_at(pool.plain_data, *path)
 
 
 def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[EditConsequence]:
     """Yield the effects of an edited Talos configuration. An edit of the `init` section replaces no machine."""
     init_path = (*adapter.config_path[:-1], "init")
-    for effect, root in ((Effect.REPLACES, adapter.config_path), (Effect.NOT_APPLIED, init_path)):
-        config = normalize_talos_config(value_at(new.plain_data, *root) or {})
-        old_config = normalize_talos_config(value_at(old.plain_data, *root) or {})
-        for path in find_differences(config, old_config, root):
+    for effect, section_path in ((Effect.REPLACES, adapter.config_path), (Effect.NOT_APPLIED, init_path)):
+        config = normalize_talos_config(value_at(new.plain_data, *section_path) or {})
+        old_config = normalize_talos_config(value_at(old.plain_data, *section_path) or {})
+        for path in find_differences(config, old_config, section_path):
             yield EditConsequence(effect, path, short_field_name(path))

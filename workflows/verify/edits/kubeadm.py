@@ -32,7 +32,7 @@ _NOT_COMPARED = (
 )
 _DEFAULT_PULL_POLICY = {"nodeRegistration": {"imagePullPolicy": "IfNotPresent"}}
 _EARLIER_DEFAULTS = {"format": "cloud-config", INIT_CONFIG: _DEFAULT_PULL_POLICY, JOIN_CONFIG: _DEFAULT_PULL_POLICY}
-"""What webhooks wrote before Cluster API 1.11. Writing them out, or dropping them, is no change."""
+"""The defaults that webhooks filled in before Cluster API 1.11. Adding or removing one replaces no machine."""
 ARGUMENT_KEYS = ("extraArgs", "kubeletExtraArgs")
 
 
@@ -58,9 +58,9 @@ def _is_absent(name: str, value: Any) -> bool:
     if value == []:
         return name != "taints"  # without the field, kubeadm taints a control-plane Node
     if value == {}:
-        return name != "valueFrom"  # a pointer in Kubernetes' own type
+        return name != "valueFrom"  # this field is a pointer in Go, so empty differs from absent
     if value in (0, "0"):
-        return name in ("bindPort", "divisor")
+        return name in ("bindPort", "divisor")  # in any other field, an explicit zero counts as a value
     return value in (None, "")
 
 
@@ -83,9 +83,10 @@ def drop_in_place_fields(config: Any, version: str) -> Any:
 
 
 def find_changed_arguments(new: Any, old: Any, path: FieldPath) -> list[FieldPath]:
-    """Return the arguments behind a difference at `path`, or just that path if it is not in a list of arguments.
+    """Turn the path of a difference in a list of arguments into one path for each changed argument.
 
-    The result is empty if only their order differs. An index would mean nothing to the author of a v1beta1 map.
+    For example, `extraArgs[2].value` becomes `extraArgs.audit-log-path`, which also fits v1beta1, where arguments are a
+    map. The result is empty if only their order differs. A path outside such a list is returned as the only item.
     """
     list_path = argument_list_path(path)
     if not list_path:

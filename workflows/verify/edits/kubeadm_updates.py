@@ -10,10 +10,11 @@ from guards.core.gate.machines.versions import parse_version_numbers
 from workflows.verify.edits import kubeadm
 from workflows.verify.edits.kubeadm import CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG
 from workflows.verify.edits.stored import stored_kubeadm_config
-from workflows.verify.edits.values import FieldPath, has_placeholder, value_at
+from workflows.verify.edits.values import has_placeholder, value_at
 from workflows.verify.edits.violations import AdmissionViolation
 from workflows.verify.objects import Object
 
+_CONFIG_PATH = ("spec", "kubeadmConfigSpec")
 _IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
 _NEWEST_COREDNS = [1, 14, 7]
@@ -21,15 +22,14 @@ _NEWEST_COREDNS = [1, 14, 7]
 
 
 def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolation]:
-    """Object to the edits that are forbidden once a KubeadmControlPlane exists."""
-    root = ("spec", "kubeadmConfigSpec")
+    """Reject the edits that are forbidden once a KubeadmControlPlane exists."""
     config = kubeadm.drop_empty_fields(stored_kubeadm_config(new, old))
     old_config = kubeadm.drop_empty_fields(stored_kubeadm_config(old))
 
-    for part in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
-        if value_at(old_config, part) and not value_at(config, part):
+    for section in (CLUSTER_CONFIG, INIT_CONFIG, JOIN_CONFIG):
+        if value_at(old_config, section) and not value_at(config, section):
             problem = "must keep at least one field in a control plane that exists"
-            yield AdmissionViolation((*root, part), problem, rule="immutable")
+            yield AdmissionViolation((*_CONFIG_PATH, section), problem, rule="immutable")
 
     for field in _IMMUTABLE_CLUSTER_FIELDS:
         value = value_at(config, CLUSTER_CONFIG, field)
@@ -38,19 +38,21 @@ def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolatio
             # A variable such as ${ENDPOINT} may stand for the same value.
             is_certain = not has_placeholder(value) and not has_placeholder(old_value)
             problem = "must not change in a control plane that exists"
-            yield AdmissionViolation((*root, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable")
+            yield AdmissionViolation(
+                (*_CONFIG_PATH, CLUSTER_CONFIG, field), problem, is_certain=is_certain, rule="immutable"
+            )
 
     has_external_etcd = bool(value_at(config, CLUSTER_CONFIG, "etcd", "external"))
     had_external_etcd = bool(value_at(old_config, CLUSTER_CONFIG, "etcd", "external"))
     if has_external_etcd != had_external_etcd:
         yield AdmissionViolation(
-            (*root, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable"
+            (*_CONFIG_PATH, CLUSTER_CONFIG, "etcd"), "must not change between local and external", rule="immutable"
         )
     if not new.annotation_node("controlplane.cluster.x-k8s.io/skip-coredns"):
-        yield from _check_coredns_update(config, old_config, root)
+        yield from _check_coredns_update(config, old_config)
 
 
-def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+def _check_coredns_update(config: Any, old_config: Any) -> Iterator[AdmissionViolation]:
     path = (CLUSTER_CONFIG, "dns", "imageTag")
     version = parse_version_numbers(str(value_at(config, *path) or ""))
     old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))
@@ -58,6 +60,6 @@ def _check_coredns_update(config: Any, old_config: Any, root: FieldPath) -> Iter
         return
 
     if version < old_version:
-        yield AdmissionViolation((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
+        yield AdmissionViolation((*_CONFIG_PATH, *path), "must not go back to an older CoreDNS", rule="immutable")
     elif version[:3] > _NEWEST_COREDNS:
-        yield AdmissionViolation((*root, *path), "may be too new for the provider to migrate", is_certain=False)
+        yield AdmissionViolation((*_CONFIG_PATH, *path), "may be too new for the provider to migrate", is_certain=False)

@@ -29,8 +29,8 @@ _DEFAULT_CA_DAYS = 3650
 
 
 def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
-    """Yield the violations to a KubeadmConfigSpec, which is at the path `root` of the object."""
-    yield from _check_alternatives(config, root)
+    """Yield the violations in a KubeadmConfigSpec, which is at the path `root` of the object."""
+    yield from _check_exclusive_fields(config, root)
     yield from _check_duplicates(config, root)
     yield from _check_partitions(manifest, config, root)
 
@@ -39,16 +39,20 @@ def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iter
     elif value_at(kubeadm.normalize_config(config), "ignition"):
         yield AdmissionViolation((*root, "ignition"), "needs format: ignition")
 
-    if manifest.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
-        return
+    if manifest.kind != "KubeadmConfigTemplate":
+        yield from _check_control_plane_config(config, root)
+
+
+def _check_control_plane_config(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+    """Check the health timeouts and the certificate validity, which are restricted only in a control plane."""
     if value_at(config, INIT_CONFIG, *HEALTH_TIMEOUT_PATH) != value_at(config, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH):
         yield AdmissionViolation((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
 
-    days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
-    ca_days = value_at(config, CLUSTER_CONFIG, "caCertificateValidityPeriodDays")
-    if type(ca_days) is not int:
-        ca_days = _DEFAULT_CA_DAYS
-    if type(days) is int and days > ca_days:
+    validity_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
+    ca_validity_days = value_at(config, CLUSTER_CONFIG, "caCertificateValidityPeriodDays")
+    if type(ca_validity_days) is not int:
+        ca_validity_days = _DEFAULT_CA_DAYS
+    if type(validity_days) is int and validity_days > ca_validity_days:
         yield AdmissionViolation(
             (*root, CLUSTER_CONFIG, "certificateValidityPeriodDays"), "must not exceed that of the CA"
         )
@@ -64,27 +68,27 @@ def _check_duplicates(config: Any, root: FieldPath) -> Iterator[AdmissionViolati
 def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
     partitions = list_at(config, "diskSetup", "partitions")
     if manifest.version == "v1beta2":
-        for number, partition in enumerate(partitions):
+        for index, partition in enumerate(partitions):
             has_layout = value_at(partition, "layout") is not None
             has_disk_layout = value_at(partition, "diskLayout") is not None
             if has_layout == has_disk_layout:
                 yield AdmissionViolation(
-                    (*root, "diskSetup", "partitions", number), "must have either layout or diskLayout"
+                    (*root, "diskSetup", "partitions", index), "must have either layout or diskLayout"
                 )
 
-    for number, partition in enumerate(partitions):
-        shares = [value_at(part, "percentage") for part in list_at(partition, "diskLayout")]
-        if sum(share for share in shares if type(share) is int) > 100:
+    for index, partition in enumerate(partitions):
+        percentages = [value_at(part, "percentage") for part in list_at(partition, "diskLayout")]
+        if sum(percentage for percentage in percentages if type(percentage) is int) > 100:
             yield AdmissionViolation(
-                (*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum"
+                (*root, "diskSetup", "partitions", index, "diskLayout"), "must not exceed 100% in sum"
             )
 
 
-def _check_alternatives(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
-    """Object to each pair of mutually exclusive fields that are both set."""
+def _check_exclusive_fields(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+    """Reject each pair of mutually exclusive fields that are both set."""
 
     def item_paths(*path: str) -> list[FieldPath]:
-        return [(*path, number) for number in range(len(list_at(config, *path)))]
+        return [(*path, index) for index in range(len(list_at(config, *path)))]
 
     alternatives = (
         (item_paths("files"), "content", "contentFrom"),
@@ -115,16 +119,20 @@ def check_kubeadm_control_plane(control_plane: Object) -> Iterator[AdmissionViol
     if max_surge.isdecimal() and max_surge not in ("0", "1"):
         yield AdmissionViolation(surge_path, "must be 0 or 1")
 
-    expiry_path, days = read_certificate_expiry_days(control_plane)
-    valid_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
-    if type(days) is int and type(valid_days) is int and days >= valid_days:
+    expiry_path, expiry_days = read_certificate_expiry_days(control_plane)
+    validity_days = value_at(config, CLUSTER_CONFIG, "certificateValidityPeriodDays")
+    if type(expiry_days) is int and type(validity_days) is int and expiry_days >= validity_days:
         yield AdmissionViolation(expiry_path, "must be less than certificateValidityPeriodDays")
 
     if control_plane.version == "v1beta1":  # in v1beta2, the schema already requires these fields
-        path = control_plane.control_plane_adapter.infrastructure_path
-        reference = {key: control_plane.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
-        # An apiVersion counts as incomplete without a group before its slash.
-        reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
-        for key, text in reference.items():
-            if not text:
-                yield AdmissionViolation((*path, key), "is missing or incomplete")
+        yield from _check_reference(control_plane, control_plane.control_plane_adapter.infrastructure_path)
+
+
+def _check_reference(control_plane: Object, path: tuple[str, ...]) -> Iterator[AdmissionViolation]:
+    """Require an API group, a kind and a name in the v1beta1 reference at `path`."""
+    group, _, _ = control_plane.root.text(*path, "apiVersion").rpartition("/")
+    if not group:
+        yield AdmissionViolation((*path, "apiVersion"), "is missing or incomplete")
+    for key in ("kind", "name"):
+        if not control_plane.root.text(*path, key):
+            yield AdmissionViolation((*path, key), "is missing or incomplete")

@@ -19,37 +19,37 @@ _TYPO_SIMILARITY = 0.9
 """The similarity from which an unknown name counts as a typo of a known one."""
 _MAX_COMPARED_CHARS = 64
 """How much of an unknown name, which may have any length, is compared in the search for a typo."""
-_SIZE_KEYWORDS: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
+_SIZE_KEYWORD_SUFFIXES: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
 """The ending of the schema keywords that limit a value's size, as in `minItems`, by the value's type."""
 
 
 def validate_spec(kind: str, version: str, spec: Any) -> Iterator[AdmissionViolation]:
     """Return each way in which a spec violates the schema of its kind and API version."""
-    other_versions = [schema for name, schema in load_schemas().get(kind, {}).items() if name != version]
-    return _validate_value(get_spec_schema(kind, version), other_versions, spec, ("spec",))
+    other_schemas = [schema for name, schema in load_schemas().get(kind, {}).items() if name != version]
+    return _validate_value(get_spec_schema(kind, version), other_schemas, spec, ("spec",))
 
 
 def _validate_value(
-    schema: Schema, other_versions: list[Schema], value: Any, path: FieldPath
+    schema: Schema, other_schemas: list[Schema], value: Any, path: FieldPath
 ) -> Iterator[AdmissionViolation]:
     """Yield each way in which the value at `path` violates its schema.
 
-    `other_versions` are the schemas of the same path in the kind's other API versions.
+    `other_schemas` are the schemas of the same path in the kind's other API versions.
     """
     if not schema or has_placeholder(value):
         return
     if problem := _check_type(schema, value) or _check_size(schema, value) or _check_format(schema, value):
         yield AdmissionViolation(path, problem)
     elif isinstance(value, list):
-        for number, child in enumerate(value):
-            other_items = _subschemas(other_versions, "items")
-            yield from _validate_value(schema.get("items", {}), other_items, child, (*path, number))
+        for index, child in enumerate(value):
+            other_items = _subschemas(other_schemas, "items")
+            yield from _validate_value(schema.get("items", {}), other_items, child, (*path, index))
     elif isinstance(value, dict):
-        yield from _validate_mapping(schema, other_versions, value, path)
+        yield from _validate_mapping(schema, other_schemas, value, path)
 
 
 def _validate_mapping(
-    schema: Schema, other_versions: list[Schema], mapping: dict[str, Any], path: FieldPath
+    schema: Schema, other_schemas: list[Schema], mapping: dict[str, Any], path: FieldPath
 ) -> Iterator[AdmissionViolation]:
     for key in schema.get("required", ()):
         if key not in mapping:
@@ -58,23 +58,26 @@ def _validate_mapping(
     fields = schema.get("properties", {})
     for key, value in mapping.items():
         if fields and key not in fields:  # a mapping without declared fields takes any key
-            yield _report_unknown_field(fields, other_versions, (*path, key))
+            yield _report_unknown_field(fields, other_schemas, (*path, key))
         elif value is not None:
-            field = fields.get(key) or schema.get("additionalProperties", {})
-            yield from _validate_value(field, _subschemas(other_versions, "properties", key), value, (*path, key))
+            field_schema = fields.get(key) or schema.get("additionalProperties", {})
+            yield from _validate_value(field_schema, _subschemas(other_schemas, "properties", key), value, (*path, key))
 
 
 def check_null_fields(schema: Schema, value: Any, path: FieldPath) -> Iterator[AdmissionViolation]:
     """Yield the known fields that are written without a value. A client-side apply drops them."""
+    # The children of a mapping have string keys, those of a list have indexes, and a scalar has none.
     children: list[tuple[Any, Any]] = [*dict_at(value).items(), *enumerate(list_at(value))]
     for key, child in children:
-        field = schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
-        if child is None and "type" in field and isinstance(key, str):
+        field_schema = (
+            schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
+        )
+        if child is None and "type" in field_schema and isinstance(key, str):
             yield AdmissionViolation(
                 (*path, key), "has no value, which a server-side apply does not admit", is_certain=False
             )
-        elif field:
-            yield from check_null_fields(field, child, (*path, key))
+        elif field_schema:
+            yield from check_null_fields(field_schema, child, (*path, key))
 
 
 def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
@@ -83,18 +86,18 @@ def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
 
 
 def _report_unknown_field(
-    fields: dict[str, Schema], other_versions: list[Schema], path: FieldPath
+    fields: dict[str, Schema], other_schemas: list[Schema], path: FieldPath
 ) -> AdmissionViolation:
-    """Return the violation to a field that the schema lacks.
+    """Return the violation for a field that the schema lacks.
 
     It is certain if the field is misplaced, misspelt or from another API version. Any other field may have been added
     by a newer release of the provider.
     """
     name = str(path[-1])
-    if _subschemas(other_versions, "properties", name):
+    if _subschemas(other_schemas, "properties", name):
         return AdmissionViolation(path, "belongs to another API version")
-    for parent, field in fields.items():
-        if name in field.get("properties", ()):
+    for parent, field_schema in fields.items():
+        if name in field_schema.get("properties", ()):
             return AdmissionViolation(path, f"belongs below {parent}")
 
     spellings = {key.lower(): key for key in fields}
@@ -120,10 +123,10 @@ def _check_type(schema: Schema, value: Any) -> str:
 
 def _check_size(schema: Schema, value: Any) -> str:
     """Return the problem if the value is too small or too large, or else an empty string."""
-    if unit := _SIZE_KEYWORDS.get(type(value)):
-        if len(value) < schema.get(f"min{unit}", 0):
+    if suffix := _SIZE_KEYWORD_SUFFIXES.get(type(value)):
+        if len(value) < schema.get(f"min{suffix}", 0):
             return "is too short" if value else "must not be empty; leave it out"
-        if len(value) > schema.get(f"max{unit}", len(value)):
+        if len(value) > schema.get(f"max{suffix}", len(value)):
             return "is too long"
     elif type(value) is int:
         if value < schema.get("minimum", value):

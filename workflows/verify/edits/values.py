@@ -62,8 +62,8 @@ def normalize_duration(value: Any) -> Any:
 
 
 def has_placeholder(value: Any) -> bool:
-    """Return whether something replaces this value before it is applied."""
-    return isinstance(value, str) and any(mark in value for mark in _PLACEHOLDER_MARKERS)
+    """Return whether the value holds a variable or a secret that is filled in before the manifest is applied."""
+    return isinstance(value, str) and any(marker in value for marker in _PLACEHOLDER_MARKERS)
 
 
 def find_differences(new: Any, old: Any, path: FieldPath = ()) -> Iterator[FieldPath]:
@@ -74,8 +74,8 @@ def find_differences(new: Any, old: Any, path: FieldPath = ()) -> Iterator[Field
         for key in new | old:
             yield from find_differences(new.get(key), old.get(key), (*path, key))
     elif isinstance(new, list) and len(new) == len(old):  # after an insertion, all later items would differ
-        for number, (item, old_item) in enumerate(zip(new, old, strict=True)):
-            yield from find_differences(item, old_item, (*path, number))
+        for index, (item, old_item) in enumerate(zip(new, old, strict=True)):
+            yield from find_differences(item, old_item, (*path, index))
     elif new != old:
         yield path
 

@@ -43,9 +43,13 @@ def find_admission_violations(manifest: Object, old: Object | None) -> list[Admi
 
 
 def _check_object(manifest: Object, old: Object | None = None) -> Iterator[AdmissionViolation]:
-    """Yield the violations to the object's content. `old` only supplies the values that a conversion keeps."""
+    """Yield the violations in the object's content.
+
+    `old` is not checked. It supplies the stored kubeadm values that survive a conversion between API versions.
+    """
     spec = defaulted_spec(manifest)
-    if manifest.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
+    if manifest.is_machine_template:
+        # The infrastructure provider's schema is unknown. Only `template.metadata` is defined by Cluster API.
         if manifest.version == "v1beta2" and value_at(spec, "template", "metadata") == {}:
             yield AdmissionViolation(
                 ("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False
@@ -55,7 +59,7 @@ def _check_object(manifest: Object, old: Object | None = None) -> Iterator[Admis
     yield from validate_spec(manifest.kind, manifest.version, spec)
     yield from check_string_formats(spec, ("spec",))
     yield from check_labels(spec)
-    if manifest.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
+    if manifest.kind != "MachineDeployment":  # a MachineDeployment's webhook drops null fields
         spec_schema = schema.get_spec_schema(manifest.kind, manifest.version)
         yield from check_null_fields(spec_schema, value_at(manifest.plain_data, "spec"), ("spec",))
 
@@ -72,7 +76,7 @@ def _check_object(manifest: Object, old: Object | None = None) -> Iterator[Admis
 
 
 def _check_taints(spec: Any) -> Iterator[AdmissionViolation]:
-    """Object to Machine taints, whose path depends on the kind and the API version."""
+    """Report that Machine taints need a feature gate. Their path depends on the kind and the API version."""
     for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
             if value_at(spec, *path):

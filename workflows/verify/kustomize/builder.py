@@ -1,6 +1,6 @@
 """Build kustomizations in kustomize's order: resources, generators, components, then transformers.
 
-Only custom resources are modelled, since the rules check nothing else. An unsupported feature produces a finding and is
+Only custom resources are modelled, since `verify` checks nothing else. An unsupported feature produces a finding and is
 never ignored.
 
 The private methods all modify the `build` that they are given: they add or transform its objects, note the files that
@@ -45,7 +45,7 @@ class KustomizeBuilder:
         self._restricted = restricted
         self._kustomize_command = kustomize
         self._reader = KustomizationReader(sources, restricted=restricted)
-        self._builtin_builds: dict[str, Build] = {}
+        self._builds_without_fallback: dict[str, Build] = {}
         """The cached results of `build_without_fallback`, by folder. A build with an overlay is never cached."""
         self._final_builds: dict[str, Build] = {}
         """The cached results of `build`, which may come from the real kustomize."""
@@ -79,8 +79,8 @@ class KustomizeBuilder:
     ) -> Build:
         """Build the kustomization with this reimplementation only, never with the real kustomize."""
         is_cacheable = overlay is None
-        if is_cacheable and folder in self._builtin_builds:
-            return self._builtin_builds[folder]
+        if is_cacheable and folder in self._builds_without_fallback:
+            return self._builds_without_fallback[folder]
 
         build = Build(folder, build_command=command)
         self._in_progress.append(folder)
@@ -92,7 +92,7 @@ class KustomizeBuilder:
         self._in_progress.pop()
 
         if is_cacheable:
-            self._builtin_builds[folder] = build
+            self._builds_without_fallback[folder] = build
         return build
 
     def apply_transformers(self, build: Build, kustomization: YamlNode) -> Build:
@@ -110,13 +110,13 @@ class KustomizeBuilder:
 
         for key, kind in generators.GENERATED_KINDS.items():
             for entry in kustomization.items(key):
-                self._generate(folder, kind, entry, kustomization.at("generatorOptions"), build)
+                self._add_generated_object(folder, kind, entry, kustomization.at("generatorOptions"), build)
         for entry in kustomization.items("generators"):
             self._add_generator_plugin(folder, entry, build)
         for entry in kustomization.items("components"):
             self._apply_component(folder, entry, build)
 
-        self._check_files(folder, kustomization, build)
+        self._require_config_files(folder, kustomization, build)
         limits.report_unsupported_features(self.document_cache, folder, kustomization, build)
         transform_build(self._reader, folder, kustomization, build)
 
@@ -140,10 +140,10 @@ class KustomizeBuilder:
         if not by_path:
             return None
 
-        path, *others = by_path
+        path, *other_paths = by_path
         kustomization = by_path[path]
-        if others:
-            build.add_error(kustomization.place, f"is beside {', '.join(others)}, must be the only one")
+        if other_paths:
+            build.add_error(kustomization.place, f"is beside {', '.join(other_paths)}, must be the only one")
         for place, text in kustomization_form.find_violations(kustomization):
             build.add_error(place, text)
 
@@ -186,7 +186,7 @@ class KustomizeBuilder:
         if not self.document_cache.read_kustomizations(path):
             build.add_error(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
-        if any(folder_contains(path, including) for including in self._in_progress):
+        if any(folder_contains(path, outer_folder) for outer_folder in self._in_progress):
             build.add_error(entry.place, f"{entry.value} is a kustomization that contains itself")
             return False
         if str(entry.value).startswith("/"):
@@ -194,12 +194,14 @@ class KustomizeBuilder:
             return False
         return True
 
-    def _generate(self, folder: str, kind: str, entry: YamlNode, options: YamlNode | None, build: Build) -> None:
+    def _add_generated_object(
+        self, folder: str, kind: str, entry: YamlNode, options: YamlNode | None, build: Build
+    ) -> None:
         """Add the object of one `configMapGenerator` or `secretGenerator` entry to the build."""
         if not entry.text("name"):
             build.add_error(entry.place, f"a {kind} to generate has no name")
-        for source, _, file in generators.list_source_files(entry):
-            self._reader.require_file(folder, file, source, build)
+        for source in generators.list_source_files(entry):
+            self._reader.require_file(folder, source.path, source.node, build)
         for literal in entry.items("literals"):
             if "=" not in str(literal.value):
                 build.add_error(literal.place, "a literal has no `=`")
@@ -211,24 +213,8 @@ class KustomizeBuilder:
             build.add_kustomize_error(entry.place, error)
 
     def _add_generator_plugin(self, folder: str, entry: YamlNode, build: Build) -> None:
-        """Record an entry of `generators`. ksops is understood, and any other plugin gets a warning."""
-        path = entry.place.path if entry.is_block else self._reader.resolve_path(folder, entry, build)
-        if path is None:
-            return
-
-        if entry.is_block:
-            documents: list[YamlNode] | None = self.document_cache.parse_inline(entry)
-        else:
-            documents = self.document_cache.read_documents(path)
-        if documents is None:  # a folder, whose build yields the generators
-            configs = self._build_base(path, entry, build)
-        else:
-            build.file_paths.add(path)
-            configs = []
-            for document in documents:
-                configs += objects_in(document)
-
-        for config in configs:
+        """Record an entry of `generators`. Any plugin but ksops, which decrypts Secrets, gets a warning."""
+        for config in self._load_plugin_configs(folder, entry, build):
             if (config.kind, config.group) == generators.KSOPS_KIND:
                 build.ksops_generators.append(config)
                 build.file_paths.update(path for _, path in generators.encrypted_files(config))
@@ -237,7 +223,23 @@ class KustomizeBuilder:
                     entry.place, f"generator {config}: what it makes is not verified", Severity.WARNING
                 )
 
-    def _check_files(self, folder: str, kustomization: YamlNode, build: Build) -> None:
+    def _load_plugin_configs(self, folder: str, entry: YamlNode, build: Build) -> list[Object]:
+        """Return the objects of a `generators` entry, which is inline YAML, a file or a kustomization folder."""
+        is_inline = entry.is_block
+        path = entry.place.path if is_inline else self._reader.resolve_path(folder, entry, build)
+        if path is None:
+            return []
+
+        documents = self.document_cache.parse_inline(entry) if is_inline else self.document_cache.read_documents(path)
+        if documents is None:  # not a file
+            return self._build_base(path, entry, build)
+        build.file_paths.add(path)
+        configs: list[Object] = []
+        for document in documents:
+            configs += objects_in(document)
+        return configs
+
+    def _require_config_files(self, folder: str, kustomization: YamlNode, build: Build) -> None:
         for entry in (*kustomization.items("configurations"), *kustomization.items("crds")):
             self._reader.require_file(folder, str(entry.value), entry, build)
         if path := kustomization.at("openapi", "path"):

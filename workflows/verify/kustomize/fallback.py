@@ -17,6 +17,7 @@ from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
+_UNSUPPORTED_FEATURE_RULE = "unread"
 
 
 def rebuild_with_kustomize(
@@ -32,7 +33,7 @@ def rebuild_with_kustomize(
 
     try:
         folder = private_copy.add_kustomization(build.folder, kustomization)
-        if not command:
+        if not command:  # checked second, because installing kustomize helps only if the files can be copied
             findings = [_with_hint(finding, INSTALL_HINT) for finding in build.findings]
             return replace(build, findings=findings)
         output = program.run_build(command, private_copy.text_by_path, folder)
@@ -50,15 +51,18 @@ def rebuild_with_kustomize(
 
 
 def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
-    findings = [_with_hint(finding, hint) if finding.rule == "unread" else finding for finding in build.findings]
+    findings = [
+        _with_hint(finding, hint) if finding.rule == _UNSUPPORTED_FEATURE_RULE else finding
+        for finding in build.findings
+    ]
     return replace(build, findings=findings)
 
 
-def _with_hint(finding: VerifyFinding, text: str) -> VerifyFinding:
+def _with_hint(finding: VerifyFinding, hint: str) -> VerifyFinding:
     """Append the hint to an error. Return a warning as it is."""
     if finding.severity is not Severity.ERROR:
         return finding
-    return replace(finding, description=f"{finding.description}; {text}")
+    return replace(finding, description=f"{finding.description}; {hint}")
 
 
 def restore_locations(
@@ -90,7 +94,7 @@ def restore_locations(
 
 
 def _copy_locations(node: YamlNode, counterpart: YamlNode | None, error_place: SourceLocation) -> YamlNode:
-    """Return kustomize's value with the locations of `counterpart`, the same value in the built-in build."""
+    """Return kustomize's value with the locations of `counterpart`, the same value from `KustomizeBuilder`."""
     if counterpart is None or type(node.value) is not type(counterpart.value):
         return to_node(node.to_python(), error_place)
     if isinstance(node.value, dict):

@@ -1,4 +1,7 @@
-"""kustomize's ConfigMap and Secret generators, and ksops generators."""
+"""Reimplement kustomize's `configMapGenerator` and `secretGenerator`, and add objects to a build without duplicates.
+
+The generator plugin ksops is not run. Only the encrypted files that it would read are listed.
+"""
 
 import os
 import re
@@ -81,7 +84,7 @@ def _gets_hash(entry: YamlNode, common_options: YamlNode | None) -> bool:
     for options in (common_options, entry.at("options")):
         if options and options.text("disableNameSuffixHash") == "True":
             return False
-    return entry.text("behavior") != "merge"
+    return entry.text("behavior") != "merge"  # a merge keeps the name of the existing object
 
 
 def _generate_data(kind: str, entry: YamlNode, read: Callable[[str], str]) -> dict[str, YamlNode]:
@@ -90,13 +93,13 @@ def _generate_data(kind: str, entry: YamlNode, read: Callable[[str], str]) -> di
         key, _, value = str(literal.value).partition("=")
         data[key] = YamlNode(value, literal.place)
 
-    for source, key, file in list_source_files(entry):
-        text = read(file) if kind == "ConfigMap" else ""
-        if key:
-            data[key] = YamlNode(text, source.place)
-        else:
+    for source in list_source_files(entry):
+        text = read(source.path) if kind == "ConfigMap" else ""
+        if source.data_key:
+            data[source.data_key] = YamlNode(text, source.node.place)
+        else:  # an env file
             for name, value in _ENV_LINE.findall(text):
-                data[name] = YamlNode(value, source.place)
+                data[name] = YamlNode(value, source.node.place)
     return data
 
 

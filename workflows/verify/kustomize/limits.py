@@ -1,4 +1,7 @@
-"""Report kustomize features that verify cannot evaluate. They are errors if they could change a verified object."""
+"""Report kustomize features that `verify` cannot evaluate.
+
+Such a feature is an error if it could change a *checked* object: one of a kind that the rules of `verify` read.
+"""
 
 import os
 
@@ -77,7 +80,7 @@ def _report_custom_fields(
 
 
 def may_rewrite(sources: DocumentCache, build: Build, item: Object) -> bool:
-    """Return whether a feature that this build has not followed may change one of its objects."""
+    """Return whether an unsupported feature in any kustomization of the build may change `item`."""
     if build.is_from_kustomize_binary:
         return False
     for folder in build.kustomize_folders:
@@ -105,7 +108,7 @@ def _replacement_targets(sources: DocumentCache, folder: str, entry: YamlNode) -
     for document in documents:
         for replacement in document.items() or [document]:  # a file holds a list of them, or just one
             targets += replacement.items("targets")
-    return targets or [entry]  # a target without `select` matches every object
+    return targets or [entry]  # the entry has no `select`, so as a target it matches every object
 
 
 def _is_any_target(targets: list[YamlNode], item: Object) -> bool:
