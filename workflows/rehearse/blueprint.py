@@ -98,15 +98,16 @@ class Blueprint(ConfigSection):
 
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
+        # A key is `control-plane` or `workers/NAME`.
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_names = [unique_pool_name(pool_name_from_key(key), self.control_plane) for key in exempt_keys]
+        exempt_worker_names = [unique_pool_name(pool_name_from_key(key), self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
-            "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
+            "workers": tuple(_with_exemption(pool, pool.name in exempt_worker_names) for pool in self.workers),
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
         provider = values.get("controlPlaneProvider")
-        if provider and provider != SIDEROLABS:
+        if provider and provider != SIDEROLABS:  # a snapshot file omits the default provider
             update["control_plane_provider"] = provider
 
         blueprint = self.model_copy(update=update)
@@ -119,7 +120,7 @@ class Blueprint(ConfigSection):
         ordered_names = values.get("workerOrder", "").split(",")
         order = [unique_pool_name(name, self.control_plane) for name in ordered_names]
 
-        def position(pool: Pool) -> tuple[int, str]:
+        def rollout_position(pool: Pool) -> tuple[int, str]:
             """Sort the pools that `workerOrder` omits last, by name."""
             index = order.index(pool.name) if pool.name in order else len(order)
             return index, pool.name
@@ -129,7 +130,7 @@ class Blueprint(ConfigSection):
         # An empty value becomes None, which a snapshot file omits.
         update = {
             "enforce": True,
-            "workers": tuple(sorted(self.workers, key=position)),
+            "workers": tuple(sorted(self.workers, key=rollout_position)),
             "canary": values.get("canary") or None,
             "checks": tuple(stable_for) or None,
             "stable_for": stable_for or None,
@@ -163,7 +164,11 @@ class Blueprint(ConfigSection):
         provider: str = SIDEROLABS,
         start: datetime = START_TIME,
     ) -> Simulation:
-        """Return a new simulation of this cluster in its initial state."""
+        """Return a new simulation of this cluster in its initial state.
+
+        `api` is the Cluster API version, such as `v1beta2`. `remediator` enables the remediation of unhealthy machines.
+        """
+        # Scale the typical bare-metal timings to each pool's own.
         paces = {pool.name: METAL.scaled(_seconds(pool.starting), _seconds(pool.deleting)) for pool in self.pools}
         simulation = Simulation(
             seed=seed,

@@ -1,4 +1,7 @@
-"""The default view of a rehearsal: one row per machine, followed by the run's result."""
+"""The default view of a rehearsal: one row per machine, followed by the run's result.
+
+A rehearsal is a simulated rollout. Each of its frames shows one moment, with a slot for each physical server.
+"""
 
 from collections.abc import Iterator
 from textwrap import wrap
@@ -26,7 +29,7 @@ ROUTINE_RULES = ("next", "budget", "quorum")
 
 The `rehearse` summary omits them, because its table already shows their effect.
 """
-_HANDOVER_RULE = "G3"
+_OVERLAP_RULE = "G3"
 """The ID of the rule that tolerates a brief overlap of two control-plane replacements."""
 
 
@@ -46,7 +49,7 @@ HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOW
 
 _READY_AT_WIDTH = len("shutting down")
 """The READY AT column also shows a server's state, of which this is the longest."""
-_REMARK_INDENT = len("  0:00  ")
+_LOG_LINE_INDENT = len("  0:00  ")
 """Aligns the continuation of a log line with the text after its time."""
 
 StyledLine = tuple[str, str]
@@ -70,6 +73,7 @@ def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = M
 
     `longest` limits the duration of the animation, in seconds.
     """
+    # Imported here because plain-text output does not need rich.
     from rich.live import Live
     from rich.text import Text
 
@@ -88,8 +92,8 @@ def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = M
 
 def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
-    mode = " in enforce mode" if rehearsal.enforce else " in watch mode"
-    yield f"A simulated cluster{mode}. Times are hours:minutes.", "dim"
+    mode = "enforce" if rehearsal.enforce else "watch"
+    yield f"A simulated cluster in {mode} mode. Times are hours:minutes.", "dim"
     yield _BLANK_LINE
 
 
@@ -102,12 +106,12 @@ def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
     # Each of these two cells is one column wider than its names.
     machine_width = max(longest_name, len(HEADINGS.machine_name) - 1)
     successor_width = max(longest_name, len(HEADINGS.successor_name) - 1)
-    shorten = machine_width + successor_width + FIXED_COLUMNS > width
-    if shorten:
+    shorten_successor = machine_width + successor_width + FIXED_COLUMNS > width
+    if shorten_successor:
         successor_width = len(HEADINGS.successor_name)
     shows_down_at = machine_width + successor_width + FIXED_COLUMNS <= width
 
-    rows = [_build_row(slot, frame.elapsed_seconds, shorten=shorten) for slot in frame.slots]
+    rows = [_build_row(slot, frame.elapsed_seconds, shorten_successor=shorten_successor) for slot in frame.slots]
     for row in (HEADINGS, *rows):
         cells = [row.machine_name.ljust(machine_width + 1), row.successor_name.ljust(successor_width + 1)]
         if shows_down_at:
@@ -116,13 +120,13 @@ def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
         yield f"{row.status_symbol} {'  '.join(cells)}".rstrip(), row.style
 
 
-def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> SummaryRow:
+def _build_row(slot: ServerSlot, now: float, *, shorten_successor: bool) -> SummaryRow:
     """Return a server's row. While it is down, the READY AT column shows its state."""
     if slot.first_down_at is None:
         return SummaryRow(" ", slot.original_machine_name)
     if slot.latest_machine_name == slot.original_machine_name:
         successor = ""
-    elif shorten:
+    elif shorten_successor:
         _, _, number = slot.latest_machine_name.rpartition("-")
         successor = f"…-{number}"
     else:
@@ -143,8 +147,8 @@ def _build_row(slot: ServerSlot, now: float, *, shorten: bool) -> SummaryRow:
 def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
     yield _BLANK_LINE
-    for remark in _first_line_per_rule(rehearsal):
-        yield from _wrap(remark, "yellow", width, indent=_REMARK_INDENT)
+    for log_line in _first_line_per_rule(rehearsal):
+        yield from _wrap(log_line, "yellow", width, indent=_LOG_LINE_INDENT)
 
     mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
     duration = format_seconds(rehearsal.simulated_seconds)
@@ -177,17 +181,17 @@ def _describe_peaks(rehearsal: Rehearsal) -> str:
     """Describe the most machines that were down at once, in each scope and in the whole cluster."""
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
     reported_rules = {line.event.rule for line in rehearsal.lines if isinstance(line.event, FindingReported)}
-    was_overlap_allowed = _HANDOVER_RULE in reported_rules and rehearsal.exit == 0
+    was_overlap_allowed = _OVERLAP_RULE in reported_rules and rehearsal.exit == 0
 
     parts = []
     for scope in scopes:
         down, seconds = peak_unavailable(rehearsal.frames, scope)
-        part = f"{scope} {down}"
-        if down > 1:
-            part += f" for {format_seconds(seconds)}"
-            if was_overlap_allowed and scope == "control-plane":
-                part += " (brief overlap, allowed [G3])"
-        parts.append(part)
+        if down <= 1:
+            parts.append(f"{scope} {down}")
+        elif was_overlap_allowed and scope == "control-plane":
+            parts.append(f"{scope} {down} for {format_seconds(seconds)} (brief overlap, allowed [G3])")
+        else:
+            parts.append(f"{scope} {down} for {format_seconds(seconds)}")
 
     down_in_cluster, _ = peak_unavailable(rehearsal.frames)
     return f"{', '.join(parts)}, together {down_in_cluster}"

@@ -10,6 +10,8 @@ The arguments select one of three forms:
 Each simulation is first set up as a `PreparedRun`, and then performed. `--compare` does that once for each mode.
 
 `parameter_flags` adds the flags for run parameters, such as `--workers-timeout`, and puts them in `options.arguments`.
+
+The modules that load the simulator are imported inside functions, so that other commands start without it.
 """
 
 from collections.abc import Iterator
@@ -167,7 +169,7 @@ def _warn_of_connection_flags(options: ClusterOptions) -> None:
 
 
 def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bool) -> list[dict[str, str]]:
-    """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies.
+    """Return one dict of parameter overrides for each run to simulate.
 
     `has_format_flag` says that --log or -o was passed, which --compare does not support.
     """
@@ -177,13 +179,14 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bo
     if compare:
         return [{"enforce": "false"}, {"enforce": "true"}]
     if enforce is None:
-        return [{}]
+        return [{}]  # one run, in the cluster's own mode
     return [{"enforce": str(enforce).lower()}]
 
 
 def _example_only_error(scenario: str) -> CommandError:
-    instead = f"use --fault {scenario}" if scenario in fault_names() else f"omit {scenario}"
-    return CommandError(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
+    """Return the error for a scenario that is combined with the user's own cluster."""
+    next_step = f"use --fault {scenario}" if scenario in fault_names() else f"omit {scenario}"
+    return CommandError(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {next_step}")
 
 
 @contextmanager

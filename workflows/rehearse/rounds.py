@@ -3,8 +3,8 @@
 A round shows one machine's replacement. It runs the before hooks, a pod for the stage REPLACE, the after hooks, and a
 pod for the stage AVAILABLE. The pods run the production code, in the order of the templates in `manifests.rounds`.
 
-A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. The
-parameter `step` is the node of the supervising step.
+A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. That
+step watches the whole rollout and writes its progress to a Lease. The parameter `step` is its node.
 
 In a real run, the rounds and the supervising step run in parallel. A simulation has one thread, which the supervising
 step occupies. The rounds are therefore generators that yield whenever they would sleep, and the simulator resumes them
@@ -77,6 +77,7 @@ class SimulatedRounds(ABC):
     parameters: Parameters
     nodes: dict[str, Object]
     stopped = False
+    """Whether the Workflow was stopped, after which no round is resumed."""
     latency = 4.0
     """The seconds of overhead that Argo adds to each pod."""
 
@@ -125,6 +126,7 @@ class SimulatedRounds(ABC):
         next_round = _UNKNOWN_ROUND
         for position in count(1):
             if next_round == _UNKNOWN_ROUND:
+                # A pod without a stage waits for the next round.
                 outputs = yield from self._run_round_pod(
                     rounds, step, template=NEXT_ROUND_TEMPLATE, step_index=position, round="0", **inputs
                 )
@@ -194,10 +196,12 @@ class SimulatedRounds(ABC):
         step_name = inputs.get("stage", template)
         node = self._add_node(parent, step_name, kind="Pod", template=template, step_index=step_index)
         run_identity = self.parameters.model_dump(include=_RUN_IDENTITY_FIELDS)
+        # A chained pod waits until hooks are due or the next round begins, and outputs which it is.
         parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
 
-        yield self.latency / 2
+        yield self.latency / 2  # half of Argo's overhead comes before the pod, and half after it
         began = self.cluster.engine.elapsed_seconds
+        # `run_round` cannot yield. `OnePoll` interrupts it with `StillWaiting`, and it is called again later.
         while True:
             poll = OnePoll(self.cluster, step)  # serves as both the cluster and the clock
             journal = OutputJournal()
@@ -228,7 +232,7 @@ class SimulatedRounds(ABC):
         """Return the run and its rounds as the Lease stores them, only to detect a change."""
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
         progress = json.loads(lease.annotations.get(PROGRESS_KEY, "{}")) if lease else {}
-        run_state = progress.get("memory", {})
+        run_state = progress.get("memory", {})  # the stored name of the run state
         return progress.get("run"), run_state.get("rounds")
 
     def _run_hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:

@@ -1,4 +1,7 @@
-"""Selection of the cluster to rehearse: from the config file, the management cluster, a snapshot, or the example."""
+"""Selection of the cluster to rehearse: from the config file, the management cluster, a snapshot, or the example.
+
+Each source gives a `Blueprint`, which describes the pools and the run parameters. A `Site` is the parsed config file.
+"""
 
 import shlex
 from dataclasses import dataclass
@@ -31,6 +34,7 @@ class ClusterSource:
 
     @property
     def is_specified(self) -> bool:
+        """Whether --site, --from-cluster or --snapshot was passed."""
         return bool(self.options.site or self.from_cluster or self.snapshot_path)
 
     @property
@@ -68,17 +72,17 @@ class ClusterSource:
             message = "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
             raise CommandError(Exit.USAGE, message)
         try:
-            saved = snapshots.load(path)
+            blueprint = snapshots.load(path)
         except snapshots.BadSnapshot as error:
-            advice = "fix it, or create a new one with --from-cluster --save"
-            raise CommandError(Exit.USAGE, f"{error}. Next: {advice}") from error
+            message = f"{error}. Next: fix it, or create a new one with --from-cluster --save"
+            raise CommandError(Exit.USAGE, message) from error
 
-        requested_name = self.options.arguments.get("clusterName", saved.cluster)
-        requested_namespace = self.options.arguments.get("clusterNamespace", saved.namespace)
-        if requested_name != saved.cluster or requested_namespace != saved.namespace:
-            message = f"{path} is a snapshot of {saved.namespace}/{saved.cluster}. Next: omit --cluster"
+        requested_name = self.options.arguments.get("clusterName", blueprint.cluster)
+        requested_namespace = self.options.arguments.get("clusterNamespace", blueprint.namespace)
+        if requested_name != blueprint.cluster or requested_namespace != blueprint.namespace:
+            message = f"{path} is a snapshot of {blueprint.namespace}/{blueprint.cluster}. Next: omit --cluster"
             raise CommandError(Exit.USAGE, message)
-        return saved
+        return blueprint
 
     def _from_live_cluster(self) -> Blueprint:
         """Read the pools from the management cluster, and the run parameters from its WorkflowTemplate."""
@@ -98,13 +102,13 @@ class ClusterSource:
     def _parameters_from_config(self, target: Target) -> dict[str, str]:
         """Return the config file's run parameters, as a fallback when the WorkflowTemplate cannot be read."""
         site = self._load_site_if_any()
-        selection = target.parameters
-        path = self.options.site or DEFAULT_SITE_FILE
-        origin = f"the parameters in {path}" if site else "the default parameters"
-        print_message(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
+        problem = f"no readable WorkflowTemplate in namespace {target.namespace}"
         if site is None:
+            print_message(f"{problem}; using the default parameters")
             return {}
-        return site_blueprint.default_run_parameters(site, selection.cluster_namespace, selection.cluster_name)
+        print_message(f"{problem}; using the parameters in {self.options.site or DEFAULT_SITE_FILE}")
+        parameters = target.parameters
+        return site_blueprint.default_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
 
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
@@ -127,8 +131,8 @@ class ClusterSource:
             message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
-        cluster_blueprint, assumed_sizes = site_blueprint.blueprint_from_site(site, cluster)
+        blueprint, assumed_sizes = site_blueprint.blueprint_from_site(site, cluster)
         if assumed_sizes:
             sizes = ", ".join(assumed_sizes)
             print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {FROM_CLUSTER_HINT}")
-        return cluster_blueprint
+        return blueprint

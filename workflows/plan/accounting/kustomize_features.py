@@ -1,6 +1,9 @@
 """Find the objects that kustomize may rewrite with a feature that `plan` lacks, such as `replacements`.
 
 Such an object can look the same at both commits and still change in the cluster. Its `BlindSpot` gives the reason.
+
+There are two cases. `replacements`, `vars` and `transformers` can copy values between objects, so any changed file may
+be the cause. The other unsupported keys, such as `images`, matter only if the settings of the build have changed.
 """
 
 import os
@@ -48,30 +51,36 @@ _SUPPORTED_KEYS = {
 }
 """The kustomization keys that leave each built object as kustomize would."""
 _VALUE_COPYING_KEYS = ("replacements", *UNSUPPORTED_KEYS)
+"""The keys `replacements`, `vars` and `transformers`."""
 _IMAGE_KEYS = {"images", "imageTags"}
+"""The keys that affect only objects with containers."""
 
 
 def find_rewritten_objects(
-    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier
+    git_range: GitRange, change: ApplierChange, tree: Tree, applier: Applier
 ) -> Iterator[tuple[Object, BlindSpot]]:
-    """Yield the objects that kustomize may rewrite with a feature that the built-in build lacks."""
+    """Yield the objects that kustomize may rewrite with a feature that the built-in build lacks.
+
+    `applier` is the Application, Flux object or folder that runs the builds. `change` lists the changed files that it
+    reads, and the upstream files, which may have changed its own manifest or its variables.
+    """
     for build in applier.builds:
         if build.is_from_kustomize_binary:  # the real kustomize has built it, and supports every feature
             continue
 
         if may_copy_values(tree, build):
-            text = "its replacements, vars or transformers are not evaluated"
+            message = "its replacements, vars or transformers are not evaluated"
             blind_spot = BlindSpot(
                 subject_name=applier.display_name,
                 location=change.location,
-                message=text,
+                message=message,
                 changed_files=change.changed_files | change.changed_upstream_files,
             )
             for built_object in build.objects:
                 if may_rewrite(tree.document_cache, build, built_object):
                     yield built_object, blind_spot
 
-        yield from _objects_under_unsupported_keys(commits, change, tree, applier, build)
+        yield from _objects_rewritten_by_other_keys(git_range, change, tree, applier, build)
 
 
 def may_copy_values(tree: Tree, build: Build) -> bool:
@@ -89,27 +98,27 @@ def read_kustomizations(tree: Tree, build: Build) -> Iterator[tuple[str, YamlNod
             yield folder, kustomization
 
 
-def _objects_under_unsupported_keys(
-    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier, build: Build
+def _objects_rewritten_by_other_keys(
+    git_range: GitRange, change: ApplierChange, tree: Tree, applier: Applier, build: Build
 ) -> Iterator[tuple[Object, BlindSpot]]:
     """Yield the objects that an unsupported kustomization key, such as `images`, may now rewrite differently.
 
     That takes a change of the build's settings: a kustomization, a file that the key names, or the applier itself.
     Editing a manifest or a patch is not enough.
     """
-    keys = _unsupported_keys(tree, build)
+    keys = _other_unsupported_keys(tree, build)
     if not keys:
         return
 
-    changed_settings = commits.filter_changed_paths(_files_under_keys(tree, build, keys))
+    changed_settings = git_range.filter_changed_paths(_files_under_keys(tree, build, keys))
     changed_settings |= {path for path in change.changed_files if os.path.basename(path) in FILE_NAMES}
     if not (changed_settings or change.has_own_manifest_changed):
         return
 
-    text = f"`{min(keys)}` in its kustomization is not evaluated"
+    message = f"`{min(keys)}` in its kustomization is not evaluated"
     files = changed_settings | change.changed_upstream_files
     blind_spot = BlindSpot(
-        subject_name=applier.display_name, location=change.location, message=text, changed_files=files
+        subject_name=applier.display_name, location=change.location, message=message, changed_files=files
     )
     rewrites_only_images = keys <= _IMAGE_KEYS
     for built_object in build.objects:
@@ -117,7 +126,7 @@ def _objects_under_unsupported_keys(
             yield built_object, blind_spot
 
 
-def _unsupported_keys(tree: Tree, build: Build) -> set[str]:
+def _other_unsupported_keys(tree: Tree, build: Build) -> set[str]:
     """Return the kustomization keys that the built-in build does not implement, apart from those that copy values."""
     keys = set()
     for _, kustomization in read_kustomizations(tree, build):

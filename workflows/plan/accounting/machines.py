@@ -1,4 +1,4 @@
-"""Decide whether the rules understand a difference in a Cluster API object or a host. By default they do not.
+"""Decide whether `plan` understands a difference in a Cluster API object or a host. By default it does not.
 
 Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
 harmless, or they may not know the field. This module tells those cases apart, using `edited_fields`. Any other edit
@@ -40,7 +40,7 @@ _SAFE_TO_ADD_KINDS = re.compile("(Template|Machine|Cluster|Class|Identity|Enviro
 
 @dataclass
 class MachineChanges:
-    """The rollouts, pool removals and host losses that `plan` has predicted between two trees."""
+    """The rollouts, pool reductions and host losses that `plan` has predicted between two trees."""
 
     after: Tree
     before: Tree
@@ -57,11 +57,11 @@ class MachineChanges:
         if not any(applier.is_deployed for applier, _ in difference.applied_versions):
             # The user can silence this doubt, for example by listing a folder of examples as `unrelated`.
             change = difference.change_description
-            text = f"{change}, but nothing in this tree applies it; applying it may replace machines"
-            yield replace(doubt_from_diff(difference, text), cluster_key=cluster_key)
+            message = f"{change}, but nothing in this tree applies it; applying it may replace machines"
+            yield replace(doubt_from_diff(difference, message), cluster_key=cluster_key)
         elif not self._is_loss_reported(difference):
             doubt = self._find_doubt(difference, cluster_key)
-            if doubt:
+            if doubt:  # the object is deployed, so no setting may silence this one
                 yield replace(doubt, cluster_key=cluster_key, is_always_reported=True)
 
     def _is_loss_reported(self, difference: ObjectDiff) -> bool:
@@ -69,13 +69,13 @@ class MachineChanges:
         if difference.before is None:
             return False
         _, old = difference.before
-        if not has_machines(old):
+        if not has_machines(old):  # neither a Cluster nor a pool, but it may be a host
             return id(old) in self._lost_host_ids
 
-        removals = self.reductions_by_cluster.get(cluster_key_of(self.before, difference.before), ())
+        reductions = self.reductions_by_cluster.get(cluster_key_of(self.before, difference.before), ())
         if old.is_kind(CLUSTER):
-            return any(removal.drops_cluster or removal.is_teardown for removal in removals)
-        emptied_pools = {(removal.kind, removal.name) for removal in removals if not removal.remaining_count}
+            return any(reduction.drops_cluster or reduction.is_teardown for reduction in reductions)
+        emptied_pools = {(reduction.kind, reduction.name) for reduction in reductions if not reduction.remaining_count}
         return (old.kind, old.name) in emptied_pools
 
     def _find_doubt(self, difference: ObjectDiff, cluster_key: ClusterKey) -> Doubt | None:
@@ -108,7 +108,7 @@ class MachineChanges:
     def _is_safe_to_add(self, resource: Object) -> bool:
         """Return whether creating this object leaves all existing machines alone."""
         if resource.is_kind(MACHINE_HEALTH_CHECK):  # it may find the machines of an existing cluster unhealthy
-            return declared_cluster_name(resource) in self._new_clusters
+            return declared_cluster_name(resource) in self._new_cluster_names
         if has_machines(resource) or resource.is_host:
             return True
         return bool(_SAFE_TO_ADD_KINDS.search(resource.kind)) or resource.group == BOOTSTRAP_GROUP
@@ -121,8 +121,8 @@ class MachineChanges:
         if (new.kind, new.name) in rolling_pools:  # no other field can do more than replace its machines
             return None
 
-        has_pools = new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS)
-        edits = topology.diff_topology(new, old) if has_pools else significant_edits(new, old)
+        may_embed_pools = new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS)
+        edits = topology.diff_topology(new, old) if may_embed_pools else significant_edits(new, old)
         for path, values in edits.items():
             if reason := self._edited_fields.why_in_doubt(difference, path, values):
                 return doubt_from_diff(difference, reason, new.place(*path))
@@ -134,13 +134,11 @@ class MachineChanges:
 
     @cached_property
     def _lost_host_ids(self) -> set[int]:
-        identities: set[int] = set()
-        for loss in self.host_losses:
-            identities.update(map(id, loss.hosts))
-        return identities
+        """The `id()` of each lost host. Losses and differences refer to the same objects of the earlier tree."""
+        return {id(host) for loss in self.host_losses for host in loss.hosts}
 
     @cached_property
-    def _new_clusters(self) -> set[str]:
+    def _new_cluster_names(self) -> set[str]:
         return _cluster_names(self.after) - _cluster_names(self.before)
 
 

@@ -25,17 +25,6 @@ class MentionIndex:
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
 
-    def _index_objects(
-        self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
-    ) -> dict[str, list[AppliedObject]]:
-        """List each object that passes `is_wanted` under every name that `names_of` returns for it."""
-        index: dict[str, list[AppliedObject]] = {}
-        for applier, resource in self._tree.applied_objects:
-            if is_wanted(resource):
-                for name in names_of(resource):
-                    index.setdefault(name, []).append((applier, resource))
-        return index
-
     @cached_property
     def objects_by_mention(self) -> dict[str, list[AppliedObject]]:
         """The objects through which a change could reach a machine, by each name that they mention."""
@@ -43,6 +32,7 @@ class MentionIndex:
 
     @cached_property
     def workloads_by_mention(self) -> dict[str, list[AppliedObject]]:
+        """The Deployments, Jobs and other workloads, by each name that they mention."""
         return self._index_objects(is_workload, mentioned_names)
 
     @cached_property
@@ -62,6 +52,7 @@ class MentionIndex:
 
     @cached_property
     def all_mentioned_names(self) -> set[str]:
+        """Every name that any applied object mentions."""
         names = set()
         for _, resource in self._tree.applied_objects:
             names |= mentioned_names(resource)
@@ -69,7 +60,10 @@ class MentionIndex:
 
     @cached_property
     def objects_with_variables(self) -> list[tuple[AppliedObject, str]]:
-        """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
+        """The objects with a `${VARIABLE}` that a Flux Kustomization outside this tree may fill, each with its text.
+
+        Parts of ordinary applications are left out, because they affect no machine.
+        """
         unsubstituted = []
         for applier, resource in self._tree.applied_objects:
             if applier.flux_manifest or classify_resource(resource) is Role.APPLICATION:
@@ -92,6 +86,17 @@ class MentionIndex:
             return True
         return may_have_unread_appliers(self._tree)
 
+    def _index_objects(
+        self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
+    ) -> dict[str, list[AppliedObject]]:
+        """List each object that passes `is_wanted` under every name that `names_of` returns for it."""
+        index: dict[str, list[AppliedObject]] = {}
+        for applier, resource in self._tree.applied_objects:
+            if is_wanted(resource):
+                for name in names_of(resource):
+                    index.setdefault(name, []).append((applier, resource))
+        return index
+
 
 def is_workload(resource: Object) -> bool:
     """Return whether the object runs the pods of an application, as a Deployment or a Job does."""
@@ -103,7 +108,8 @@ def _can_propagate_change(resource: Object) -> bool:
     """Return whether a change of something that the object refers to could affect machines through the object."""
     if resource.kind in ("ConfigMap", "Secret"):  # they refer to nothing
         return False
-    # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
+    # Appliers are in `appliers_by_mention`, but that does not cover ApplicationSets.
+    # An ApplicationSet may read a ConfigMap that its Applications do not name.
     if resource.kind == "ApplicationSet":
         return True
     return classify_resource(resource) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN)

@@ -1,5 +1,8 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
+An *applier* is an Argo CD Application, a Flux object or a folder that applies objects to a cluster. A `Tree` is the
+repository at one commit, and an `AppliedObject` is the pair (applier, object).
+
 `plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is an `ObjectDiff`.
 Rendering is not always complete: a variable may come from a Secret, for example. An object can then change in the
 cluster although its rendered manifest stays the same, and a `BlindSpot` says why.
@@ -123,13 +126,13 @@ class Doubt:
     """A change that may reach a machine or a host, and whose effect is unknown."""
 
     subject_name: str
-    """The object, applier or file that the plan lists as not read."""
+    """The object, applier or file that the plan lists as unread."""
     location: SourceLocation
     message: str
     changed_files: Paths
     """The changed files that may be the cause. They get the status `UNREAD`."""
     affected_object: Object | None = None
-    """The object that may differ, if `subject_name` is the cause."""
+    """For a doubt from a blind spot, the object that may differ. The subject is then an applier or a file."""
     cluster_key: changes.ClusterKey = changes.ANY_CLUSTER
     is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
@@ -150,6 +153,7 @@ class Doubt:
 
 
 def namespace_of(applied: AppliedObject) -> str:
+    """Return the object's namespace, or its applier's default if it names none."""
     applier, resource = applied
     return resource.namespace or applier.default_namespace
 

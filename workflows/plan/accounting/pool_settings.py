@@ -1,4 +1,8 @@
-"""Compare the pools' settings in `rollout.yaml` with the exported manifests, to detect a forgotten `export`."""
+"""Compare the pools' settings in `rollout.yaml` with the exported manifests, to detect a forgotten `export`.
+
+Each side is compared only with its own earlier version, so the two need not have the same format. For example, if a
+commit changes a pool's `replicas` in `rollout.yaml` but not in its manifest, the pool's size was not exported.
+"""
 
 import os
 from typing import Any, NamedTuple
@@ -23,12 +27,12 @@ PoolSettings = dict[_SettingKey, Any]
 """The value of each setting that shapes the machines of a pool."""
 
 
-def find_unexported_setting(commits: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
+def find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
     """Name the first setting of machines that has changed while its manifest has not, if any."""
-    configured = _configured_values(commits.after, config)
-    configured_before = _configured_values(commits.before, old_config)
-    exported = _exported_values(commits.after)
-    exported_before = _exported_values(commits.before)
+    configured = _configured_settings(git_range.after, config)
+    configured_before = _configured_settings(git_range.before, old_config)
+    exported = _exported_settings(git_range.after)
+    exported_before = _exported_settings(git_range.before)
 
     for key in configured | configured_before:
         is_setting_changed = configured.get(key) != configured_before.get(key)
@@ -38,9 +42,9 @@ def find_unexported_setting(commits: GitRange, config: YamlNode, old_config: Yam
     return None
 
 
-def _configured_values(tree: Tree, config: YamlNode) -> PoolSettings:
+def _configured_settings(tree: Tree, config: YamlNode) -> PoolSettings:
     """Return the settings of each exported pool according to the config file."""
-    values: PoolSettings = {}
+    settings: PoolSettings = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
             continue
@@ -48,8 +52,8 @@ def _configured_values(tree: Tree, config: YamlNode) -> PoolSettings:
         pools = [cluster.at("controlPlane"), *cluster.items("workers")]
         for pool in filter(None, pools):
             for setting, value in _configured_pool_settings(tree, config, cluster, pool).items():
-                values[_SettingKey(namespace, pool.text("name"), setting)] = value
-    return values
+                settings[_SettingKey(namespace, pool.text("name"), setting)] = value
+    return settings
 
 
 def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
@@ -73,22 +77,23 @@ def _comparable_patch(tree: Tree, config: YamlNode, entry: YamlNode) -> object:
     if entry.at("file"):
         text = tree.document_cache.read_text(resolve_path(config, entry.text("file")))
         if text is not None:
-            return text, entry.text("keepBom")
+            return text, entry.text("keepBom")  # whether a byte order mark is part of the patch
     return repr(entry.to_python())
 
 
 def resolve_path(config: YamlNode, name: str) -> str:
+    """Return the path of a file that the config file names relative to its own folder."""
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _exported_values(tree: Tree) -> PoolSettings:
+def _exported_settings(tree: Tree) -> PoolSettings:
     """Return the settings of each pool according to the manifests that `export` has generated."""
-    values: PoolSettings = {}
+    settings: PoolSettings = {}
     for manifest in tree.raw_objects:
         if manifest.is_pool and is_generated(tree.document_cache, manifest.file_path):
             for setting, value in _exported_pool_settings(manifest).items():
-                values[_SettingKey(manifest.namespace, manifest.name, setting)] = value
-    return values
+                settings[_SettingKey(manifest.namespace, manifest.name, setting)] = value
+    return settings
 
 
 def _exported_pool_settings(pool: Object) -> dict[str, Any]:

@@ -3,6 +3,8 @@
 For example, a CI workflow sets `VERSION` and runs `deploy.sh`, which calls kubectl. An edit of the workflow can then
 replace machines. This module builds a call graph from the file names that each program mentions, marks the programs
 that name a deployment tool, and extends the mark to their callers and callees.
+
+A *program* is a script or a CI file. It is a *deployer* if its own text suggests that it deploys.
 """
 
 import os
@@ -23,7 +25,7 @@ _PROGRAM_FILES = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".g
 _PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
 _SCRIPT_SUFFIXES = ("", ".py", ".rb", ".pl", ".js", ".mjs", ".ts", ".ps1", ".zsh", ".mk")
 """The suffixes of the other files that a program may run."""
-_RUNNERS = {"makefile": "make", "justfile": "just", "taskfile.yml": "task", "taskfile.yaml": "task"}
+_COMMAND_BY_FILE_NAME = {"makefile": "make", "justfile": "just", "taskfile.yml": "task", "taskfile.yaml": "task"}
 """The command that runs a file without naming it."""
 _DEPLOY_TOOLS = re.compile(
     r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible"
@@ -58,51 +60,54 @@ def strip_action_versions(text: str) -> str:
     return _ACTION_VERSION.sub(r"\1", text)
 
 
-def find_deploy_scripts(commits: GitRange) -> dict[str, str]:
-    """Map each program that takes part in a deployment to the program that names the tool or a pool's file.
+def find_deploy_scripts(git_range: GitRange) -> dict[str, str]:
+    """Map each program that takes part in a deployment to its deployer.
 
     In the example above, both the CI workflow and `deploy.sh` map to `deploy.sh`.
     """
-    repo_names = _candidate_files(commits)
-    machine_inputs = _machine_inputs(commits.before, repo_names)
-    programs = _read_programs(commits, repo_names)
+    repo_paths = _candidate_files(git_range)
+    machine_inputs = _machine_inputs(git_range.before, repo_paths)
+    programs = _read_programs(git_range, repo_paths)
     callees = {path: program.callees for path, program in programs.items()}
     deployers = {path: path for path, program in programs.items() if _deploys(program.text, machine_inputs)}
 
-    # A caller passes values to the deployer, and may take them from any other program that it includes.
+    # A caller can pass values to a deployer.
     with_callers = _with_reachable(deployers, _find_callers(callees))
+    # Both can take values from any other program that they run or include.
     return _with_reachable(with_callers, callees)
 
 
-def _read_programs(commits: GitRange, repo_names: dict[str, str]) -> dict[str, _Program]:
+def _read_programs(git_range: GitRange, repo_paths: dict[str, str]) -> dict[str, _Program]:
     """Return the programs, and the scripts that they run directly or indirectly, by path."""
-    scripts_by_word = _index_scripts(repo_names)
+    paths_by_word = _index_by_invocation_word(repo_paths)
     programs: dict[str, _Program] = {}
-    queue = deque(path for path, name in repo_names.items() if is_script_or_ci_file(name))
+    queue = deque(path for path, repo_path in repo_paths.items() if is_script_or_ci_file(repo_path))
     while queue:
         path = queue.popleft()
         if path not in programs:
-            text = "\n".join(tree.document_cache.read_text(path) or "" for tree in commits.trees)
-            callees = list(_mentioned_scripts(text, scripts_by_word))
+            text = "\n".join(tree.document_cache.read_text(path) or "" for tree in git_range.trees)
+            callees = list(_find_callees(text, paths_by_word))
             programs[path] = _Program(text, callees)
             queue.extend(callees)
     return programs
 
 
-def _index_scripts(repo_names: dict[str, str]) -> dict[str, list[str]]:
-    scripts_by_word: dict[str, list[str]] = {}
-    for path, name in repo_names.items():
-        if word := _invocation_word(name):
-            scripts_by_word.setdefault(word, []).append(path)
-    return scripts_by_word
+def _index_by_invocation_word(repo_paths: dict[str, str]) -> dict[str, list[str]]:
+    paths_by_word: dict[str, list[str]] = {}
+    for path, repo_path in repo_paths.items():
+        if word := _invocation_word(repo_path):
+            paths_by_word.setdefault(word, []).append(path)
+    return paths_by_word
 
 
 def _deploys(text: str, machine_inputs: set[str]) -> bool:
+    """Return whether a program names a deployment tool, Cluster API, or a file from which machines are built."""
     names_tool = _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text)
     return bool(names_tool) or _mentions_any_path(text, machine_inputs)
 
 
 def _find_callers(callees: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Reverse the call graph: map each program to those that may run it."""
     callers: dict[str, list[str]] = {}
     for path, scripts in callees.items():
         for script in scripts:
@@ -110,25 +115,25 @@ def _find_callers(callees: dict[str, list[str]]) -> dict[str, list[str]]:
     return callers
 
 
-def _candidate_files(commits: GitRange) -> dict[str, str]:
-    """Map each file's path in the trees to its name in the repository, leaving out documents and bot settings."""
+def _candidate_files(git_range: GitRange) -> dict[str, str]:
+    """Map each file's path in the trees to its path in the repository, leaving out documents and bot settings."""
     candidates = {}
-    for path, name in {**commits.list_base_files(), **commits.changed_files}.items():
-        is_ci_workflow = "/workflows/" in name  # even if it is named `labeler.yml`
-        if is_ci_workflow or not _NON_EXECUTABLE_FILES.search(name):
-            candidates[path] = name
+    for path, repo_path in {**git_range.list_base_files(), **git_range.changed_files}.items():
+        is_ci_workflow = "/workflows/" in repo_path  # even if it is named `labeler.yml`
+        if is_ci_workflow or not _NON_EXECUTABLE_FILES.search(repo_path):
+            candidates[path] = repo_path
     return candidates
 
 
-def _mentioned_scripts(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:
+def _find_callees(text: str, paths_by_word: dict[str, list[str]]) -> Iterator[str]:
     """Yield the scripts that a program may run. `bin/deploy.sh` mentions both `/deploy.sh` and `deploy.sh`."""
     words = set(_WORD.findall(text.lower()))
     words |= {word.removeprefix("/") for word in words}
     for word in sorted(words):
-        yield from scripts_by_word.get(word, ())
+        yield from paths_by_word.get(word, ())
 
 
-def _machine_inputs(tree: Tree, repo_names: dict[str, str]) -> set[str]:
+def _machine_inputs(tree: Tree, repo_paths: dict[str, str]) -> set[str]:
     """Return the names of the files from which pools and hosts are built, and of their folders."""
     paths = set()
     for applier in filter(applies_machines, tree.appliers):
@@ -136,8 +141,8 @@ def _machine_inputs(tree: Tree, repo_names: dict[str, str]) -> set[str]:
         paths |= {source.file_path for source in variable_sources(applier)}
 
     machine_inputs: set[str] = set()
-    for path in paths & repo_names.keys():
-        machine_inputs.update(path_prefixes(repo_names[path]))
+    for path in paths & repo_paths.keys():
+        machine_inputs.update(path_prefixes(repo_paths[path]))
     return machine_inputs - {"."}
 
 
@@ -147,20 +152,20 @@ def _mentions_any_path(text: str, machine_inputs: set[str]) -> bool:
     return not machine_inputs.isdisjoint(_PATH.findall(without_roots))
 
 
-def _invocation_word(name: str) -> str | None:
+def _invocation_word(repo_path: str) -> str | None:
     """Return the word by which a program runs or includes this file, or None if it is no script.
 
     That is `make` for a Makefile, and `deploy.sh` for `scripts/deploy.sh`. A name without a suffix could be an
     ordinary word, so it counts only after a slash: `/deploy` for `bin/deploy`.
     """
-    folder, file_name = os.path.split(name.lower())
+    folder, file_name = os.path.split(repo_path.lower())
     if file_name in ("action.yml", "action.yaml"):  # a local CI action is used by its folder
         return f"/{os.path.basename(folder)}"
     _, suffix = os.path.splitext(file_name)
-    if not is_script_or_ci_file(name) and suffix not in _SCRIPT_SUFFIXES:
+    if not is_script_or_ci_file(repo_path) and suffix not in _SCRIPT_SUFFIXES:
         return None
-    if file_name in _RUNNERS:
-        return _RUNNERS[file_name]
+    if file_name in _COMMAND_BY_FILE_NAME:
+        return _COMMAND_BY_FILE_NAME[file_name]
     return file_name if "." in file_name else f"/{file_name}"
 
 

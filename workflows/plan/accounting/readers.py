@@ -6,6 +6,7 @@ manifest or the ConfigMap with its variables.
 
 An applier's *own manifest* is the Application, Kustomization or HelmRelease that defines it, and its *parent* is the
 applier that deploys that manifest or its variables. A *place* is the file and line at which an object is written.
+The *inputs* of an applier are its own manifest and the objects that supply its variables.
 
 `find_applier_changes` works in three steps:
 
@@ -40,7 +41,7 @@ class ApplierChange:
     changed_files: Paths
     """The changed files that it reads."""
     changed_manifests: Paths
-    """The changed files that are plain manifests. Any other changed file, such as a patch, can affect every object."""
+    """The subset of `changed_files` that are plain manifests, which affect only the objects written in them."""
     changed_upstream_files: Paths = frozenset()
     """The changed files that may have changed its own manifest or its variables."""
     applier_versions: list[TreeApplier] = field(default_factory=list)
@@ -63,7 +64,7 @@ class ApplierChange:
 
     @cached_property
     def changed_shared_files(self) -> Paths:
-        """Return the changed files that can affect any of its objects."""
+        """Return the changed files that can affect any of its objects, such as patches and upstream files."""
         return (self.changed_files - self.changed_manifests) | self.changed_upstream_files
 
     @property
@@ -76,23 +77,23 @@ class ApplierChange:
         return SourceLocation(path, 1)
 
 
-def find_applier_changes(commits: GitRange) -> list[ApplierChange]:
+def find_applier_changes(git_range: GitRange) -> list[ApplierChange]:
     """Pair every applier of the two commits with its changed files. Appliers without any are included."""
-    file_index = ChangedFileIndex(commits)
-    pairs = _pair_appliers(commits.after.appliers, commits.before.appliers)
-    changes = [_build_change(commits, file_index, after, before) for after, before in pairs]
-    _add_upstream_files(commits, changes)
+    file_index = ChangedFileIndex(git_range)
+    pairs = _pair_appliers(git_range.after.appliers, git_range.before.appliers)
+    changes = [_build_change(git_range, file_index, after, before) for after, before in pairs]
+    _add_upstream_files(git_range, changes)
     return changes
 
 
 def _build_change(
-    commits: GitRange, file_index: ChangedFileIndex, after: Applier | None, before: Applier | None
+    git_range: GitRange, file_index: ChangedFileIndex, after: Applier | None, before: Applier | None
 ) -> ApplierChange:
     versions: list[TreeApplier] = []
     if after:
-        versions.append((commits.after, after))
+        versions.append((git_range.after, after))
     if before:
-        versions.append((commits.before, before))
+        versions.append((git_range.before, before))
     files: Paths = frozenset()
     for tree, applier in versions:
         files |= file_index.files_read_by(tree, applier)
@@ -100,7 +101,7 @@ def _build_change(
     manifests: Paths = frozenset()
     if files:  # most appliers read no changed file, and a tree may have thousands
         for _, applier in versions:
-            manifests |= files & commits.filter_changed_paths(_manifest_files(applier))
+            manifests |= files & git_range.filter_changed_paths(_manifest_files(applier))
     return ApplierChange(after, before, changed_files=files, changed_manifests=manifests, applier_versions=versions)
 
 
@@ -115,10 +116,12 @@ def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tupl
     unpaired = group_pairs((tracking_key(applier), applier) for applier in only_in_old)
     for key, applier in new_by_identity.items():
         namesakes = unpaired.get(tracking_key(applier))
-        if key not in old_by_identity and namesakes:
+        if key in old_by_identity:
+            yield applier, old_by_identity[key]
+        elif namesakes:  # moved
             yield applier, namesakes.pop(0)
-        else:
-            yield applier, old_by_identity.get(key)
+        else:  # added
+            yield applier, None
 
     for removed in unpaired.values():
         for applier in removed:
@@ -143,7 +146,7 @@ def value_references(applier: Applier) -> Iterator[tuple[YamlNode, Object | None
 
 
 def tracking_key(applier: Applier) -> tuple[str, str]:
-    """Return the label and namespace under which Argo CD or Flux tracks the applier's objects."""
+    """Return the name and namespace under which Argo CD or Flux tracks the applier's objects."""
     namespace = applier.manifest.namespace if applier.manifest else ""
     return applier.display_name, namespace
 
@@ -159,21 +162,21 @@ def _manifest_files(applier: Applier) -> Iterator[str]:
                 yield resource.file_path
 
 
-def _add_upstream_files(commits: GitRange, changes: list[ApplierChange]) -> None:
+def _add_upstream_files(git_range: GitRange, changes: list[ApplierChange]) -> None:
     """Fill in the upstream files of each applier whose own manifest or variables have changed."""
-    changed_inputs = {}
+    places_by_change = {}
     for change in changes:
-        if places := _changed_inputs(change):
-            changed_inputs[change] = places
-    if not changed_inputs:
+        if places := _changed_input_places(change):
+            places_by_change[change] = places
+    if not places_by_change:
         return
 
-    parents_by_place = group_pairs(_applied_inputs(changes))
+    parents_by_place = group_pairs(_input_places_with_parents(changes))
     has_grown = True
     while has_grown:  # an applier's parent may have changed through its own parent
         has_grown = False
-        for change, places in changed_inputs.items():
-            files = commits.filter_changed_paths(place.path for place in places)
+        for change, places in places_by_change.items():
+            files = git_range.filter_changed_paths(place.path for place in places)
             for place in places:
                 files |= _files_passed_down(parents_by_place.get(place, ()))
             if files != change.changed_upstream_files:
@@ -190,7 +193,7 @@ def _files_passed_down(parents: Iterable[ApplierChange]) -> Paths:
     return files
 
 
-def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocation, ApplierChange]]:
+def _input_places_with_parents(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocation, ApplierChange]]:
     """Yield the place of each object that can be an input of an applier, with the applier that deploys it."""
     for change in changes:
         for _, applier in change.applier_versions:
@@ -199,15 +202,16 @@ def _applied_inputs(changes: list[ApplierChange]) -> Iterator[tuple[SourceLocati
                     yield resource.root.place, change
 
 
-def _changed_inputs(change: ApplierChange) -> set[SourceLocation]:
+def _changed_input_places(change: ApplierChange) -> set[SourceLocation]:
     """Return the places of the applier's manifest and of its variable sources, as far as they have changed."""
     places = set()
     if change.has_own_manifest_changed:
         places = {applier.manifest.root.place for _, applier in change.applier_versions if applier.manifest}
-    after = variable_sources(change.after)
-    before = variable_sources(change.before)
-    if len(after) != len(before) or not all(map(_are_same, after, before)):
-        places |= {source.root.place for source in (*after, *before)}
+    new_sources = variable_sources(change.after)
+    old_sources = variable_sources(change.before)
+    has_same_sources = len(new_sources) == len(old_sources) and all(map(_are_same, new_sources, old_sources))
+    if not has_same_sources:
+        places |= {source.root.place for source in (*new_sources, *old_sources)}
     return places
 
 
@@ -218,5 +222,5 @@ def variable_sources(applier: Applier | None) -> list[Object]:
     return [source for _, source in value_references(applier) if source]
 
 
-def _are_same(new: Object | None, old: Object | None) -> bool:
-    return new is not None and old is not None and has_same_content(new.root, old.root)
+def _are_same(new: Object, old: Object) -> bool:
+    return has_same_content(new.root, old.root)

@@ -34,7 +34,7 @@ _IN_PLACE_FIELDS = (
     "healthCheck.checks.nodeStartupTimeoutSeconds",
 )
 """The pool fields that Cluster API applies without replacing a machine."""
-_POOL_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
+_WORKER_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
 _REFERENCE_FIELDS = ("ref", "templateRef", "template")
 _CONTROL_PLANE_FIELDS = (*_IN_PLACE_FIELDS, "replicas", "variables", "rollout")
 _CONTROL_PLANE_CLASS_FIELDS = (*_IN_PLACE_FIELDS, *_REFERENCE_FIELDS, "machineInfrastructure")
@@ -50,7 +50,7 @@ KNOWN_CLUSTER_FIELDS = (
     *_fields_under("spec.infrastructureRef", ("apiVersion", "apiGroup", "namespace")),
     *_fields_under("spec.topology", ("version", "variables", "class", "classRef", "classNamespace")),
     *_fields_under("spec.topology.controlPlane", _CONTROL_PLANE_FIELDS),
-    *_fields_under("spec.topology.workers.machineDeployments.*", _POOL_FIELDS),
+    *_fields_under("spec.topology.workers.machineDeployments.*", _WORKER_FIELDS),
     "spec.topology.workers.machinePools.*.replicas",
 )
 """The fields of a Cluster whose change replaces no machine, or is reported by another part of `plan`."""
@@ -73,26 +73,26 @@ def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
     comparable_new = _with_shared_pools_by_name(new, old, workers_path)
     comparable_old = _with_shared_pools_by_name(old, new, workers_path)
 
-    changed_leaves = {}
-    for leaf, values in fields.significant_edits(comparable_new, comparable_old).items():
+    edits = {}
+    for path, values in fields.significant_edits(comparable_new, comparable_old).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
-            changed_leaves[leaf] = values
-    return changed_leaves
+            edits[path] = values
+    return edits
 
 
-def _with_shared_pools_by_name(version: Object, other_version: Object, workers_path: tuple[str, ...]) -> Object:
+def _with_shared_pools_by_name(resource: Object, counterpart: Object, workers_path: tuple[str, ...]) -> Object:
     """Return a copy in which each list of pools is a mapping: `[{name: gpu}]` becomes `{gpu: {name: gpu}}`."""
-    root = version.root
+    root = resource.root
     for field in ("machineDeployments", "machinePools"):
         path = (*workers_path, field)
-        root = _replace_at(root, path, _shared_pools(version, other_version, path))
+        root = _replace_at(root, path, _shared_pools(resource, counterpart, path))
     return Object(root)
 
 
-def _shared_pools(version: Object, other_version: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
-    """Return the pools of `version` that `other_version` has too, by name."""
-    names = {_pool_name(pool) for pool in other_version.root.items(*path)}
-    return {_pool_name(pool): pool for pool in version.root.items(*path) if _pool_name(pool) in names}
+def _shared_pools(resource: Object, counterpart: Object, path: tuple[str, ...]) -> dict[str, YamlNode]:
+    """Return the pools of the object that its counterpart in the other commit has too, by name."""
+    names = {_pool_name(pool) for pool in counterpart.root.items(*path)}
+    return {_pool_name(pool): pool for pool in resource.root.items(*path) if _pool_name(pool) in names}
 
 
 def _pool_name(pool: YamlNode) -> str:
@@ -111,7 +111,11 @@ def _replace_at(node: YamlNode, path: tuple[str, ...], content: dict[str, YamlNo
 
 
 def is_sized_outside_git(old: Object, path: FieldPath) -> bool:
-    """Return whether a pool without `replicas` had the size that an autoscaler or a person gave it."""
+    """Return whether a pool without `replicas` had the size that an autoscaler or a person gave it.
+
+    `path` leads to the `replicas` field that `old` lacks. This holds for a pool in a Cluster's `spec.topology`, and for
+    one with the autoscaler's annotation.
+    """
     return "topology" in path or old.annotation_node(f"{AUTOSCALER_PREFIX}-max-size") is not None
 
 

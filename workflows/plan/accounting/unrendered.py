@@ -1,4 +1,7 @@
-"""Describe the parts of an Application or Flux object that `plan` could not render, such as a remote chart."""
+"""Describe the parts of an Application or Flux object that `plan` could not render, such as a remote chart.
+
+Such an object is an *applier*. It has one *build* for each of its sources: a kustomization, a chart or a folder.
+"""
 
 import os
 from collections.abc import Iterator
@@ -11,7 +14,7 @@ from workflows.verify.tree import Tree
 
 
 def unrendered_reason(tree: Tree, applier: Applier) -> str:
-    """Return why the applier may apply other objects than those that were rendered. Empty if it does not."""
+    """Return why the applier may apply other objects than those that were rendered. Empty if all were rendered."""
     for build in applier.builds:
         if build.is_rendered_by_plugin:
             return "a plugin makes its objects"
@@ -42,10 +45,11 @@ def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
 
 
 def _generates_ksops_secrets(build: Build) -> bool:
+    """Return whether KSOPS, the SOPS plugin of kustomize, builds Secrets from encrypted files."""
     return any(generator.root.at("secretFrom") for generator in build.ksops_generators)
 
 
-def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
+def unrendered_paths(tree: Tree, applier: Applier, changed_files: Paths) -> Iterator[str]:
     """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
     builds_chart = any(build.is_chart for build in applier.builds)
     if applier.manifest and (applier.external_source_description or builds_chart):
@@ -53,20 +57,21 @@ def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[s
 
     for build in applier.builds:
         if build.is_chart:
-            for folder in _chart_folders(tree, applier, build, changed):
+            for folder in _chart_folders(tree, applier, build, changed_files):
                 if folder:
                     yield os.path.normpath(f"{folder}/Chart.yaml")
         elif build.is_rendered_by_plugin:
             yield build.folder
         else:
-            for problem in build.findings:
-                if problem.rule == "unread":
-                    yield problem.place.path
+            for finding in build.findings:
+                if finding.rule == "unread":  # it points to a part that the build skipped
+                    yield finding.place.path
 
 
-def _chart_folders(tree: Tree, applier: Applier, build: Build, changed: Paths) -> Iterator[str | None]:
+def _chart_folders(tree: Tree, applier: Applier, build: Build, changed_files: Paths) -> Iterator[str | None]:
+    """Yield the folders of the build's charts, and None for a changed file that is in no chart."""
     if applier.manifest:
         yield build.folder
     else:  # without a manifest, one applier stands for all the charts that nothing refers to
-        for path in changed:
+        for path in changed_files:
             yield tree.charts.find_chart_folder(path)
