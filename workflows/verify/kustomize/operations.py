@@ -17,11 +17,11 @@ Without a limit, repeatedly copying a value into itself would double its size ea
 def apply_json6902_patch(target: YamlNode, operations: YamlNode) -> YamlNode:
     """Apply JSON6902 operations to an object and return the result. Raises KustomizeError."""
     for operation in operations.value:
-        target = _apply(target, operation)
+        target = _apply_operation(target, operation)
     return target
 
 
-def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
+def _apply_operation(target: YamlNode, operation: YamlNode) -> YamlNode:
     verb = operation.text("op")
     if verb not in JSON6902_VERBS or "path" not in operation.entries():
         raise KustomizeError(
@@ -31,13 +31,14 @@ def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
     path = _parse_pointer(operation.text("path"))
     value = operation.entries().get("value", YamlNode(None, operation.place))
 
+    # Both are an `add` of the value at `from`. A `move` first removes it there.
     if verb in ("move", "copy"):
         origin = _parse_pointer(operation.text("from"))
         value = _get(target, origin)
         if _count_values(value) > MAX_COPIED_VALUES:
             raise YamlLimitExceeded(f"{MAX_COPIED_VALUES:,} values that one operation copies")
         if verb == "move":
-            target = _set(target, origin, None)
+            target = _set_or_remove(target, origin, None)
         verb = "add"
 
     if verb == "test":
@@ -48,8 +49,8 @@ def _apply(target: YamlNode, operation: YamlNode) -> YamlNode:
     if not path:
         raise KustomizeError(f"operation {verb!r} on the whole object is not one that verify can follow")
     if verb == "remove":
-        return _set(target, path, None)
-    return _set(target, path, value, add=verb == "add")
+        return _set_or_remove(target, path, None)
+    return _set_or_remove(target, path, value, insert=verb == "add")
 
 
 def _count_values(node: YamlNode) -> int:
@@ -87,14 +88,16 @@ def _parse_index(node: YamlNode, key: str, *, allow_end: bool = False) -> int:
     return index % size
 
 
-def _set(node: YamlNode, path: list[str], value: YamlNode | None, *, add: bool = False) -> YamlNode:
+def _set_or_remove(node: YamlNode, path: list[str], value: YamlNode | None, *, insert: bool = False) -> YamlNode:
     """Return a copy of the YAML node with `value` set at `path`. If `value` is None, remove the entry at `path`.
+
+    In a list, the value replaces an item unless `insert` is true.
 
     As in evanphx/json-patch, the JSON patch operation `replace` also works on a key that does not exist.
     """
     key, *rest = path
     if isinstance(node.value, list):
-        return _set_item(node, key, rest, value, add)
+        return _set_or_remove_item(node, key, rest, value, insert)
 
     key_must_exist = bool(rest) or value is None
     if not isinstance(node.value, dict) or (key_must_exist and key not in node.value):
@@ -102,7 +105,7 @@ def _set(node: YamlNode, path: list[str], value: YamlNode | None, *, add: bool =
 
     content = dict(node.value)
     if rest:
-        content[key] = _set(content[key], rest, value, add=add)
+        content[key] = _set_or_remove(content[key], rest, value, insert=insert)
     elif value is None:
         del content[key]
     else:
@@ -110,15 +113,15 @@ def _set(node: YamlNode, path: list[str], value: YamlNode | None, *, add: bool =
     return YamlNode(content, node.place)
 
 
-def _set_item(node: YamlNode, key: str, rest: list[str], value: YamlNode | None, add: bool) -> YamlNode:
-    """Do what `_set` does, for a list. With `add`, insert the value instead of replacing an item."""
+def _set_or_remove_item(node: YamlNode, key: str, rest: list[str], value: YamlNode | None, insert: bool) -> YamlNode:
+    """Do what `_set_or_remove` does, for a list. The key `-` means the position after the last item."""
     content = list(node.value)
     if rest:
         index = _parse_index(node, key)
-        content[index] = _set(content[index], rest, value, add=add)
+        content[index] = _set_or_remove(content[index], rest, value, insert=insert)
     elif value is None:
         del content[_parse_index(node, key)]
-    elif add:
+    elif insert:
         index = len(content) if key == "-" else _parse_index(node, key, allow_end=True)
         content.insert(index, value)
     else:

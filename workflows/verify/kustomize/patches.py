@@ -42,14 +42,14 @@ def apply_patch(
         patch = stringify_metadata(patch, "labels", "annotations")
 
     if target is None:
-        selected = [_find_patch_target(resources, Object(patch))]
+        named_resource = _find_named_resource(resources, Object(patch))
+        selection = [resource is named_resource for resource in resources]
     else:
-        selected = [resource for resource in resources if matches_target(target, resource)]
-    selected_ids = {id(resource) for resource in selected}
+        selection = [matches_target(target, resource) for resource in resources]
 
     remaining = []
-    for resource in resources:
-        if id(resource) not in selected_ids:
+    for resource, is_selected in zip(resources, selection, strict=True):
+        if not is_selected:
             remaining.append(resource)
         elif patched := _apply_merge_patch(resource, patch, options):
             remaining.append(patched)
@@ -70,7 +70,7 @@ def _apply_json_patch(resources: list[Object], target: YamlNode | None, patch: Y
     return patched
 
 
-def _find_patch_target(resources: list[Object], patch: Object) -> Object:
+def _find_named_resource(resources: list[Object], patch: Object) -> Object:
     """Return the one object that a patch without a `target` names by its own kind and name. Raises KustomizeError."""
     matches = [resource for resource in resources if object_identity(patch) in all_identities(resource)]
     if len(matches) == 1:

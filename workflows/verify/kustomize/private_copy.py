@@ -1,6 +1,6 @@
-"""Rewrite a kustomization and its bases into files that the real kustomize can build without leaving them.
+"""Rewrite a kustomization and its bases into files that the real kustomize can build in isolation.
 
-No path of the tree reaches kustomize. Each kustomization is written anew from the keys listed here, and each file that
+No repository path reaches kustomize. Each kustomization is written anew from the keys listed here, and each file that
 it names is copied beside it under a generated name. So it cannot name a URL, a plugin or a file outside the copy.
 
 The copy is built when `KustomizeBuilder` cannot build the original. For example:
@@ -68,34 +68,35 @@ class KustomizationCopy:
         """The content of the copy, by relative path."""
         self.source_paths: set[str] = set()
         """The files of the tree that were copied."""
-        self._names: dict[str, str] = {}
+        self._copy_folders: dict[str, str] = {}
         """The generated name (k0, k1, ...) of each copied folder, by its path in the tree."""
-        self._in_progress: list[str] = []
+        self._including_folders: list[str] = []
+        """The folders whose kustomizations are being copied, outermost first."""
         self._size = 0
 
     def add_kustomization(self, folder: str, content: YamlNode | None = None) -> str:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises CopyError."""
-        if any(folder_contains(folder, including) for including in self._in_progress):
+        if any(folder_contains(folder, including) for including in self._including_folders):
             raise CopyError(f"{folder} contains itself")
-        if folder in self._names:
-            return self._names[folder]
+        if folder in self._copy_folders:
+            return self._copy_folders[folder]
 
         originals = list(self.document_cache.read_kustomizations(folder).values())
         if len(originals) > 1 or any(map(_is_malformed, originals)):
             raise CopyError(f"the kustomization in {folder} is invalid")
 
-        name = f"k{len(self._names)}"
-        self._names[folder] = name
-        self._in_progress.append(folder)
-        rewritten = _KustomizationRewriter(self, folder, name).rewrite(content or originals[0])
-        self._in_progress.pop()
+        copy_folder = f"k{len(self._copy_folders)}"
+        self._copy_folders[folder] = copy_folder
+        self._including_folders.append(folder)
+        rewritten = _KustomizationRewriter(self, folder, copy_folder).rewrite(content or originals[0])
+        self._including_folders.pop()
 
         fields: dict[str, Any] = {"resources": [], **rewritten}
-        if not self._in_progress:
+        if not self._including_folders:
             # The outermost kustomization keeps the objects in input order, which `restore_locations` relies on.
             fields["sortOptions"] = {"order": "fifo"}
-        self.add_file(f"{name}/kustomization.yaml", _to_json(fields))
-        return name
+        self.add_file(f"{copy_folder}/kustomization.yaml", _to_json(fields))
+        return copy_folder
 
     def add_file(self, path: str, text: str) -> None:
         self._size += len(text)
@@ -105,25 +106,29 @@ class KustomizationCopy:
 
 
 class _KustomizationRewriter:
-    """The rewriting of one kustomization, which is in `folder` of the tree and in `name` of the copy."""
+    """The rewriting of one kustomization, which is in `folder` of the tree and in `copy_folder` of the copy.
 
-    def __init__(self, copy: KustomizationCopy, folder: str, name: str) -> None:
+    Each `_copy_*` method is a `Rewrite`: it copies the files that a value names, and returns the value with their new
+    names. For example, `_copy_patches` turns `[{path: size.yaml}]` into `[{path: f0}]`.
+    """
+
+    def __init__(self, copy: KustomizationCopy, folder: str, copy_folder: str) -> None:
         self._copy = copy
         self._document_cache = copy.document_cache
         self._folder = folder
-        self._name = name
+        self._folder_in_copy = copy_folder
 
     def rewrite(self, content: YamlNode) -> dict[str, Any]:
         """Copy the files that the kustomization names, and return it with their new paths."""
-        # Generators are plugins, so they are left out of the copy. Their files must still exist.
+        # `generators` lists plugins, so it is left out of the copy. Its files are read only to check that they exist.
         for entry in content.items("generators"):
             if not is_inline(entry):
                 self._read_text(self._resolve_path(entry))
 
         return _rewrite_mapping(
             _without(content, *OMITTED_KEYS, "generators"),
-            "apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels images imageTags "
-            "replicas vars generatorOptions",
+            plain_keys="apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels "
+            "images imageTags replicas vars generatorOptions",
             resources=self._copy_resources,
             bases=self._copy_resources,
             components=self._copy_resources,
@@ -131,8 +136,8 @@ class _KustomizationRewriter:
             configurations=self._copy_files,
             patches=self._copy_patches,
             patchesJson6902=self._copy_patches,
-            configMapGenerator=self._copy_generators,
-            secretGenerator=self._copy_generators,
+            configMapGenerator=self._copy_data_generators,
+            secretGenerator=self._copy_data_generators,
             patchesStrategicMerge=self._copy_strategic_patches,
             replacements=self._copy_replacements,
             transformers=self._copy_transformers,
@@ -140,9 +145,10 @@ class _KustomizationRewriter:
         )
 
     def _copy_openapi(self, openapi: YamlNode) -> dict[str, Any]:
-        return _rewrite_mapping(openapi, "version", path=self._copy_file)
+        return _rewrite_mapping(openapi, plain_keys="version", path=self._copy_file)
 
-    def _copy_generators(self, entries: YamlNode) -> list[dict[str, Any]]:
+    def _copy_data_generators(self, entries: YamlNode) -> list[dict[str, Any]]:
+        """Rewrite the entries of `configMapGenerator` or `secretGenerator`."""
         plain_keys = "name namespace behavior type literals options"
         return [
             _rewrite_mapping(
@@ -153,7 +159,7 @@ class _KustomizationRewriter:
 
     def _copy_patches(self, entries: YamlNode) -> list[dict[str, Any]]:
         return [
-            _rewrite_mapping(entry, "target options", path=self._copy_file, patch=_patch_text)
+            _rewrite_mapping(entry, plain_keys="target options", path=self._copy_file, patch=_patch_text)
             for entry in _require_list(entries)
         ]
 
@@ -169,7 +175,7 @@ class _KustomizationRewriter:
 
     def _copy_replacements(self, entries: YamlNode) -> list[Any]:
         return [
-            _rewrite_mapping(entry, "source sourceValue targets", path=self._copy_file)
+            _rewrite_mapping(entry, plain_keys="source sourceValue targets", path=self._copy_file)
             for entry in _require_list(entries)
         ]
 
@@ -185,13 +191,13 @@ class _KustomizationRewriter:
     def _copy_transformer_entry(self, entry: YamlNode) -> str:
         """Copy the transformer configurations of one `transformers` entry, and return the new file's name."""
         text = entry.text() if is_inline(entry) else self._read_if_allowed(self._resolve_path(entry))
-        documents, broken = self._document_cache.try_parse_inline(YamlNode(text, entry.place))
-        per_document = [objects_in(document) for document in documents if document.value]
-        if broken or not all(per_document):
+        documents, parse_error = self._document_cache.try_parse_inline(YamlNode(text, entry.place))
+        transformers_per_document = [objects_in(document) for document in documents if document.value]
+        if parse_error or not all(transformers_per_document):
             raise CopyError(f"the transformer at {_format_location(entry)} is invalid")
 
         texts = []
-        for transformers in per_document:
+        for transformers in transformers_per_document:
             texts += [_to_json(self._rewrite_transformer(item.root)) for item in transformers]
         return self._store("\n---\n".join(texts))
 
@@ -200,7 +206,7 @@ class _KustomizationRewriter:
             raise CopyError(f"the transformer {config.text('kind')} is not run")
         return _rewrite_mapping(
             config,
-            "apiVersion kind annotations labels imageTag prefix suffix replica fieldSpecs unsetOnly "
+            plain_keys="apiVersion kind annotations labels imageTag prefix suffix replica fieldSpecs unsetOnly "
             "setRoleBindingSubjects target options patch patches jsonOp",
             metadata=_name_and_namespace,
             path=self._copy_file,
@@ -212,7 +218,7 @@ class _KustomizationRewriter:
         return [self._copy_keyed_file(entry) for entry in _require_list(entries)]
 
     def _copy_keyed_file(self, entry: YamlNode) -> str:
-        """Rewrite a generator's `KEY=FILE` or `FILE`."""
+        """Rewrite a generator's `KEY=FILE` or `FILE`. The key is made explicit, because the file gets a new name."""
         key, _, file = entry.text().rpartition("=")
         key = key or os.path.basename(file)
         copied_name = self._copy_file(YamlNode(file, entry.place))
@@ -251,7 +257,7 @@ class _KustomizationRewriter:
     def _store(self, text: str) -> str:
         """Add a file with this text to the copy, and return its generated name."""
         name = f"f{len(self._copy.text_by_path)}"
-        self._copy.add_file(f"{self._name}/{name}", text)
+        self._copy.add_file(f"{self._folder_in_copy}/{name}", text)
         return name
 
 
@@ -259,12 +265,12 @@ def _is_malformed(kustomization: YamlNode) -> bool:
     return any(kustomization_form.find_violations(kustomization))
 
 
-def _rewrite_mapping(node: YamlNode, plain_keys: str, **rewritten: Rewrite) -> dict[str, Any]:
+def _rewrite_mapping(node: YamlNode, plain_keys: str, **rewriters: Rewrite) -> dict[str, Any]:
     """Rewrite a YAML mapping, and refuse an unknown key.
 
     The space-separated keys in `plain_keys` are copied unchanged. Each keyword argument gives the function for its key.
     """
-    rewriter_by_key: Mapping[str, Rewrite] = dict.fromkeys(plain_keys.split(), YamlNode.to_python) | rewritten
+    rewriter_by_key: Mapping[str, Rewrite] = dict.fromkeys(plain_keys.split(), YamlNode.to_python) | rewriters
     if not isinstance(node.value, dict) or node.value.keys() - rewriter_by_key.keys():
         raise CopyError(f"{_format_location(node)} has an unknown key")
     return {key: rewriter_by_key[key](child) for key, child in node.value.items() if child.value not in (None, "")}

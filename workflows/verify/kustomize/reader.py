@@ -52,7 +52,7 @@ class KustomizationReader:
         return os.path.normpath(f"{folder}/{text}")
 
     def read_resource(self, folder: str, path: str, entry: YamlNode, build: Build) -> list[Object] | None:
-        """Return the objects in a resource file, or None if the file does not exist."""
+        """Return the objects in a resource file: an empty list if it may not be loaded, and None if it is missing."""
         if path.endswith(MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
             return []
         documents = self.document_cache.read_documents(path)
@@ -68,7 +68,10 @@ class KustomizationReader:
         if separator := _SEPARATOR_WITH_CONTENT.search(text):
             line = text[: separator.start()].count("\n") + 1
             build.add_error(SourceLocation(path, line), "`---` is not alone on its line")
-        return [Object(stringify_metadata(item.root, "annotations")) for item in self.document_cache.read_objects(path)]
+        return [
+            Object(stringify_metadata(resource.root, "annotations"))
+            for resource in self.document_cache.read_objects(path)
+        ]
 
     def check_load_allowed(self, folder: str, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
@@ -98,6 +101,7 @@ class KustomizationReader:
         return self.document_cache.read_text(os.path.normpath(f"{folder}/{file}")) or ""
 
     def _record_input(self, path: str, entry: YamlNode, build: Build) -> None:
+        """Record a file as an input of the build, and turn its parse warnings into build errors."""
         build.file_paths.add(path)
         for problem in self.document_cache.findings_by_path.get(path, []):
             # A parse error at a placeholder is only a warning, since the file may be a template. kustomize fails on it.
@@ -106,10 +110,10 @@ class KustomizationReader:
 
     def read_patch(self, folder: str, entry: YamlNode, build: Build) -> list[YamlNode]:
         """Return the documents of a patch entry, inline or from its file. Record an error if the entry is invalid."""
-        if not entry.entries():  # `patchesStrategicMerge` has the text or the path itself
+        if _is_bare_patch_entry(entry):
             if is_inline(entry):
                 return self._read_inline_patch(entry, build)
-            return self._read_patch_file(folder, entry, entry, build)
+            return self._read_patch_file(folder, entry, path_node=entry, build=build)
 
         inline = entry.at("patch")
         path = entry.at("path")
@@ -130,38 +134,46 @@ class KustomizationReader:
         return self.document_cache.parse_inline(patch)
 
     def _read_patch_file(self, folder: str, entry: YamlNode, path_node: YamlNode, build: Build) -> list[YamlNode]:
-        file = os.path.normpath(f"{folder}/{path_node.value}")
-        may_patch_checked_object = any(item.is_checked_kind for item in build.objects)
-        level = Severity.ERROR if may_patch_checked_object else Severity.WARNING
-        if _report_if_url(str(path_node.value), path_node, build, level):
+        path = os.path.normpath(f"{folder}/{path_node.value}")
+        # A patch at a URL is not read. That is an error only if it could change an object that `verify` checks.
+        may_patch_checked_object = any(resource.is_checked_kind for resource in build.objects)
+        severity = Severity.ERROR if may_patch_checked_object else Severity.WARNING
+        if _report_if_url(str(path_node.value), path_node, build, severity):
             return []
-        if not self.check_load_allowed(folder, file, path_node, build):
+        if not self.check_load_allowed(folder, path, path_node, build):
             return []
 
-        documents = self.document_cache.read_documents(file)
+        documents = self.document_cache.read_documents(path)
         if documents is None:
             build.add_error(entry.place, f"patch {path_node.value} does not exist")
             return []
 
-        self._record_input(file, path_node, build)
-        _check_json_patch(self.document_cache.read_text(file) or "", SourceLocation(file, 1), build)
-        if not documents and not entry.entries():
+        self._record_input(path, path_node, build)
+        _check_json_patch(self.document_cache.read_text(path) or "", SourceLocation(path, 1), build)
+        if not documents and _is_bare_patch_entry(entry):
             build.add_error(entry.place, f"patch {path_node.value} is empty")
         return documents
+
+
+def _is_bare_patch_entry(entry: YamlNode) -> bool:
+    """Return whether the entry is itself the patch's text or path, as in `patchesStrategicMerge`."""
+    return not entry.entries()
 
 
 def is_remote(entry: str) -> bool:
     return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE_PREFIXES)
 
 
-def _report_if_url(file: str, entry: YamlNode, build: Build, level: Severity) -> bool:
+def _report_if_url(file: str, entry: YamlNode, build: Build, severity: Severity) -> bool:
     """Return whether the file is a URL, and if so record that it was not read. kustomize would download it."""
-    if remote := file.startswith(("http://", "https://")):
-        build.add_unsupported_feature(entry.place, f"{file} is not on this disk, and is not read", level)
-    return remote
+    if not file.startswith(("http://", "https://")):
+        return False
+    build.add_unsupported_feature(entry.place, f"{file} is not on this disk, and is not read", severity)
+    return True
 
 
 def is_inline(entry: YamlNode) -> bool:
+    """Return whether the entry holds YAML text instead of a path."""
     return entry.is_block or "\n" in str(entry.value)
 
 

@@ -25,7 +25,7 @@ CLUSTER_SCOPED = frozenset((group, kind) for group, kinds in _CLUSTER_SCOPED_BY_
 """The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
 _NO_NAMESPACE = "_non_namespaceable_"
 _MAX_REPETITIONS = 3
-_MAX_QUOTED_CHARACTERS = 60
+_MAX_PATTERN_CHARS_IN_MESSAGE = 60
 
 _KEY = r"\s*(?P<key>[\w./-]+)\s*"
 _EXISTS_TERM = re.compile(_KEY)
@@ -55,13 +55,14 @@ def effective_namespace(item: Object, namespace: str) -> str:
 def matches_target(target: YamlNode, item: Object) -> bool:
     """Return whether a patch target selects the object. Raises KustomizeError for an invalid selector.
 
-    Fields are anchored regular expressions, and an absent field matches everything.
+    Fields are anchored regular expressions, and an absent field matches everything. A name or namespace may match
+    either as it is now, or as it was before any kustomization changed it.
     """
     original_namespace, original_name = item.namespace, item.name
     if item.former_names:
         original_namespace, original_name = item.former_names[0]
 
-    fields = {
+    values_by_field = {
         "group": [item.group],
         "version": [item.version],
         "kind": [item.kind],
@@ -69,7 +70,7 @@ def matches_target(target: YamlNode, item: Object) -> bool:
         "namespace": [effective_namespace(item, original_namespace), effective_namespace(item, item.namespace)],
     }
     # Every pattern is tried, so that an invalid one raises even if another has already failed to match.
-    matches = [_matches_pattern(target.text(field), values) for field, values in fields.items()]
+    matches = [_matches_pattern(target.text(field), values) for field, values in values_by_field.items()]
     return (
         all(matches)
         and _matches_selector(target.text("labelSelector"), item.root.entries("metadata", "labels"))
@@ -82,7 +83,7 @@ def _matches_pattern(pattern: str, values: list[str]) -> bool:
         return True
     repetitions = len(_REPETITION.findall(pattern))
     if _BACKTRACKING_SYNTAX.search(pattern) or repetitions > _MAX_REPETITIONS:
-        raise KustomizeError(f"target {pattern[:_MAX_QUOTED_CHARACTERS]!r} is not one that verify can follow")
+        raise KustomizeError(f"target {pattern[:_MAX_PATTERN_CHARS_IN_MESSAGE]!r} is not one that verify can follow")
     try:
         return any(re.fullmatch(pattern, value) is not None for value in values)
     except re.error as error:
@@ -90,6 +91,7 @@ def _matches_pattern(pattern: str, values: list[str]) -> bool:
 
 
 def _matches_selector(selector: str, labels: dict[str, YamlNode]) -> bool:
+    """Return whether labels or annotations satisfy every term of a selector such as `tier=gpu,zone in (a,b)`."""
     if not selector:
         return True
     terms = re.split(r",(?![^(]*\))", selector)  # not at the commas of `in (a,b)`
@@ -99,7 +101,8 @@ def _matches_selector(selector: str, labels: dict[str, YamlNode]) -> bool:
 def _matches_term(selector: str, term: str, labels: dict[str, YamlNode]) -> bool:
     key, operator, values = _parse_term(selector, term)
     label = str(labels[key].value) if key in labels else None
-    return meets_host_requirement(label, operator, values)  # Metal3's host selectors have these operators too
+    # Metal3's host selectors have the operators of label selectors, so one function evaluates both.
+    return meets_host_requirement(label, operator, values)
 
 
 def _parse_term(selector: str, term: str) -> tuple[str, str, tuple[str, ...]]:

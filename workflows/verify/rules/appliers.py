@@ -10,7 +10,7 @@ from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.cli_hints import cli_hint
 from workflows.verify import shell
-from workflows.verify.appliers.model import ExternalSource
+from workflows.verify.appliers.model import Applier, ExternalSource
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
 from workflows.verify.objects import group_pairs
 from workflows.verify.rules import topology
@@ -48,22 +48,22 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
         yield _namespace_finding(overrides[0].namespace_node, unique_names)
 
 
-def _namespace_finding(target: YamlNode, names: list[str]) -> VerifyFinding:
+def _namespace_finding(namespace: YamlNode, names: list[str]) -> VerifyFinding:
     text = (
-        f"`{target.value}` is forced on {join_truncated(names)}, must not be: "
+        f"`{namespace.value}` is forced on {join_truncated(names)}, must not be: "
         "permissions and references would point to another namespace; write metadata.namespace into each object instead"
     )
-    return make_error("namespace", target.place.path, target.place, text)
+    return make_error("namespace", namespace.place.path, namespace.place, text)
 
 
 def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
-    for applier, item in tree.checked_objects:
-        if item.is_kind(CLUSTER) and (node := item.root.at("spec", "topology")):
-            for reason in topology.explain_unverified(tree, applier, item):
+    for applier, manifest in tree.checked_objects:
+        if manifest.is_kind(CLUSTER) and (node := manifest.root.at("spec", "topology")):
+            for reason in topology.explain_unverified(tree, applier, manifest):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"
-                command = cli_hint("plan", shell.name_or_placeholder(item.name, "CLUSTER"))
-                yield make_warning("unread", item, node.place, text, next=command)
+                command = cli_hint("plan", shell.name_or_placeholder(manifest.name, "CLUSTER"))
+                yield make_warning("unread", manifest, node.place, text, next=command)
 
 
 def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
@@ -72,18 +72,18 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
     To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
     unsupported = [
-        ExternalSource(item, "what it makes", item.root)
-        for item in tree.raw_objects
-        if (item.group, item.kind) in UNSUPPORTED_APPLIER_KINDS
+        ExternalSource(referrer=manifest, description="what it makes", node=manifest.root)
+        for manifest in tree.raw_objects
+        if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
     ]
     unread_sources = [*tree.external_sources, *unsupported]
     sources_by_kind = group_pairs((source.referrer.kind, source) for source in unread_sources)
     for kind, sources in sources_by_kind.items():
-        source_to_show = sources[0]
+        first_source = sources[0]
         examples = join_truncated([f"{source.referrer.name}: {source.description}" for source in sources])
         text = f"{kind} applies what is not in this tree ({examples}), and verify does not read it"
         yield make_warning(
-            "unread", source_to_show.referrer, source_to_show.node.place, text, next=source_to_show.next_command
+            "unread", first_source.referrer, first_source.node.place, text, next=first_source.next_command
         )
 
 
@@ -94,18 +94,23 @@ def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
     applies by hand.
     """
     if not tree.is_trackable(tree.folder):
-        return
+        return  # git ignores the whole folder
 
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            needed = build.file_paths if applier.manifest else {item.file_path for item in build.objects}
-            ignored_paths = sorted(
-                path for path in needed if not tree.is_trackable(path) and not tree.charts.find_chart_folder(path)
-            )
-            if ignored_paths:
-                kustomization = tree.document_cache.read_kustomization(build.folder)
-                place = kustomization.place if kustomization else SourceLocation(ignored_paths[0], 1)
-                names = join_truncated(ignored_paths)
-                text = f"needs {names}, which git ignores, must be in git: no other clone can build it"
-                command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
-                yield make_error("build", applier.display_name, place, text, next=command)
+            # A plain folder is applied by hand, so only the files of its objects must be in git.
+            needed_paths = build.file_paths if applier.manifest else {manifest.file_path for manifest in build.objects}
+            if ignored_paths := sorted(path for path in needed_paths if _is_missing_in_other_clones(tree, path)):
+                yield _ignored_files_finding(tree, applier, build.folder, ignored_paths)
+
+
+def _is_missing_in_other_clones(tree: Tree, path: str) -> bool:
+    return not tree.is_trackable(path) and not tree.charts.find_chart_folder(path)
+
+
+def _ignored_files_finding(tree: Tree, applier: Applier, folder: str, ignored_paths: list[str]) -> VerifyFinding:
+    kustomization = tree.document_cache.read_kustomization(folder)
+    place = kustomization.place if kustomization else SourceLocation(ignored_paths[0], 1)
+    text = f"needs {join_truncated(ignored_paths)}, which git ignores, must be in git: no other clone can build it"
+    command = f"git check-ignore -v {shell.quote_path(ignored_paths[0])}"
+    return make_error("build", applier.display_name, place, text, next=command)

@@ -16,15 +16,16 @@ MUTEXES_PATH = ("spec", "synchronization", "mutexes")
 LEGACY_MUTEX_PATH = ("spec", "synchronization", "mutex")
 LEGACY_WORKER_EVENT = "md-upsert"
 """The name that older EventSources give to the event of a MachineDeployment change."""
+_WORKER_TRIGGER_REASON = "only the control plane triggers runs; submit a run for a MachineDeployment change"
 CLUSTER_PARAMETERS = ("workflow.parameters.clusterNamespace", "workflow.parameters.clusterName}")
 """The texts that a mutex name must contain. The brace keeps `clusterName` from matching `clusterNamespace`."""
 
 
 def check_mutex(tree: Tree) -> Iterator[VerifyFinding]:
     """Check that the WorkflowTemplate has a mutex for each cluster, so that two runs never roll out the same one."""
-    for _, item in tree.checked_objects:
-        if item.is_kind(WORKFLOW_TEMPLATE_KIND) and WORKFLOW_TEMPLATE in item.name:
-            yield from _check_template_mutex(item)
+    for _, manifest in tree.checked_objects:
+        if manifest.is_kind(WORKFLOW_TEMPLATE_KIND) and WORKFLOW_TEMPLATE in manifest.name:
+            yield from _check_template_mutex(manifest)
 
 
 def _check_template_mutex(template: Object) -> Iterator[VerifyFinding]:
@@ -49,28 +50,33 @@ def _is_per_cluster(mutex: YamlNode) -> bool:
 
 def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
-    reason = "only the control plane triggers runs; submit a run for a MachineDeployment change"
-    for _, item in tree.checked_objects:
-        if item.is_kind(EVENT_SOURCE) and (event := item.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
-            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {reason}"
-            yield make_error("md-upsert", item, event.place, text, next=EXPORT_COMMAND)
+    for _, manifest in tree.checked_objects:
+        if manifest.is_kind(EVENT_SOURCE) and (event := manifest.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
+            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {_WORKER_TRIGGER_REASON}"
+            yield make_error("md-upsert", manifest, event.place, text, next=EXPORT_COMMAND)
 
-    for applier, item in tree.checked_objects:
-        if item.is_kind(SENSOR) and _mentions_rollout_template(item):
-            for dependency in item.root.items("spec", "dependencies"):
-                if dependency.text("eventName") == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
-                    text = f"depends on the event {dependency.text('eventName')}, must not: {reason}"
-                    yield make_error("md-upsert", item, dependency.place, text, next=EXPORT_COMMAND)
+    for applier, manifest in tree.checked_objects:
+        if manifest.is_kind(SENSOR) and _mentions_rollout_template(manifest):
+            yield from _check_sensor(tree, applier, manifest)
+
+
+def _check_sensor(tree: Tree, applier: Applier, sensor: Object) -> Iterator[VerifyFinding]:
+    for dependency in sensor.root.items("spec", "dependencies"):
+        event_name = dependency.text("eventName")
+        if event_name == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
+            text = f"depends on the event {event_name}, must not: {_WORKER_TRIGGER_REASON}"
+            yield make_error("md-upsert", sensor, dependency.place, text, next=EXPORT_COMMAND)
 
 
 def _mentions_rollout_template(sensor: Object) -> bool:
+    """Return whether the name of this tool's WorkflowTemplate occurs as a whole string anywhere in the Sensor."""
     return f'"{WORKFLOW_TEMPLATE}"' in json.dumps(sensor.plain_data)
 
 
 def _watches_workers(tree: Tree, applier: Applier, dependency: YamlNode) -> bool:
     """Return whether a Sensor dependency refers to an EventSource that watches MachineDeployments."""
     sources = tree.resolve_reference(
-        applier, dependency.text("eventSourceName"), lambda item: item.is_kind(EVENT_SOURCE)
+        applier, dependency.text("eventSourceName"), lambda manifest: manifest.is_kind(EVENT_SOURCE)
     )
     return any(
         source.root.text("spec", "resource", dependency.text("eventName"), "resource") == MACHINE_DEPLOYMENT.plural

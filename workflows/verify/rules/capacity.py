@@ -52,7 +52,7 @@ class PoolDemand(NamedTuple):
             label = labels[key].text() if key in labels else None
             values = tuple(value.text() for value in yaml_values)
             if operator in ("gt", "lt") and any(map(has_placeholder, (label, *values))):
-                continue  # a variable may stand for any number
+                continue  # a placeholder such as ${RACK} may stand for any number
             if operator in HOST_OPERATORS and not meets_host_requirement(label, operator, values):
                 return False
         return True
@@ -82,9 +82,11 @@ def find_pools_and_hosts(tree: Tree, applied_host: AppliedObject) -> tuple[list[
     pools = []
     hosts = []
     for other_applier, manifest in tree.applied_objects:
+        # Only objects that are deployed to the same management cluster can compete for the host.
         if not other_applier.is_deployed or not is_same_cluster(applier, other_applier):
             continue
-        if is_cluster_scoped or may_be_same_namespace(manifest.namespace or other_applier.default_namespace, namespace):
+        other_namespace = manifest.namespace or other_applier.default_namespace
+        if is_cluster_scoped or may_be_same_namespace(other_namespace, namespace):
             machine_kind = MACHINE_KIND_BY_HOST[host.group, host.kind]
             pools += [pool for pool in _find_pools(tree, (other_applier, manifest), machine_kind) if pool.machine_count]
             if (manifest.group, manifest.kind) == (host.group, host.kind):
@@ -121,21 +123,22 @@ def _is_confined_to(selection: set[str], host_names: set[str]) -> bool:
 
 
 def _find_pools(tree: Tree, applied: AppliedObject, machine_kind: str) -> Iterator[PoolDemand]:
-    """Yield each pool that the object defines on hosts for `machine_kind`."""
+    """Yield the object's pools whose infrastructure machines are of `machine_kind`, such as Metal3Machine."""
     applier, manifest = applied
-    for reference, replicas in _list_sized_references(tree, applied):
+    for reference, replicas in _list_references_with_replicas(tree, applied):
         if reference.kind.removesuffix("Template") == machine_kind:
             template = topology.find_referenced_object(tree, applier, reference)
             yield PoolDemand(manifest.name, _parse_replicas(replicas), template)
 
 
-def _list_sized_references(tree: Tree, applied: AppliedObject) -> Iterator[tuple[TemplateReference, str]]:
+def _list_references_with_replicas(tree: Tree, applied: AppliedObject) -> Iterator[tuple[TemplateReference, str]]:
     """Yield the references of the object's pools, each with the text of its pool's `replicas`."""
     applier, manifest = applied
     cluster_class = None
     if manifest.is_kind(CLUSTER):
         cluster_class = topology.find_cluster_class(tree, applier, manifest)
 
+    # The ClusterClass names the templates, by (worker class, role), and the Cluster has the sizes.
     if cluster_class:
         references = class_template_refs(cluster_class)
         if reference := references.get((NO_WORKER_CLASS, "machineInfrastructure")):

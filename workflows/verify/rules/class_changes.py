@@ -31,7 +31,8 @@ class TopologyCluster:
 
     @property
     def version_node(self) -> YamlNode:
-        return self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")[0]
+        node, _ = self.cluster.root.find_nearest(*topology.TOPOLOGY_PATH, "version")
+        return node
 
     def failure_domain_node(self, pool: YamlNode) -> YamlNode:
         """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
@@ -45,7 +46,7 @@ class TopologyCluster:
     def find_template(self, pool: YamlNode, role: str) -> tuple[TemplateReference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.
 
-        Either is None if it is not found in the repository.
+        `role` is "bootstrap" or "infrastructure". Either result is None if it is not found in the repository.
         """
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
         if cluster_class is None:
@@ -59,11 +60,11 @@ class TopologyCluster:
 def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
     """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
     old_pools = topology.list_worker_pools(before.cluster)
-    old_by_name = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
+    old_pools_by_name = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
     for pool in topology.list_worker_pools(after.cluster):
-        old_pool = old_by_name.get(pool.text("name"))
+        old_pool = old_pools_by_name.get(pool.text("name"))
         if not old_pool or pool.text("replicas") == "0":
-            continue
+            continue  # a new or empty pool has no machines to replace
         if place := next(_find_rollout_causes(after, pool, before, old_pool), None):
             default_strategy = YamlNode(None, pool.place)
             yield topology_pools.make_machine_deployment(after.cluster, pool, default_strategy), place
@@ -75,12 +76,14 @@ def _find_rollout_causes(
     """Yield the file and line of each change that starts a rollout of the pool."""
     rollout_time = pool.text("rollout", "after")
     if rollout_time and rollout_time != old_pool.text("rollout", "after"):
-        yield pool.find_nearest("rollout", "after")[0].place
+        time_node, _ = pool.find_nearest("rollout", "after")
+        yield time_node.place
 
     domain = after.failure_domain_node(pool)
     if domain.value != before.failure_domain_node(old_pool).value:
         yield domain.place
 
+    # Cluster API itself upgrades one pool at a time, so a new version counts only if the Cluster allows more.
     concurrency = after.cluster.annotation_node(CONCURRENCY_ANNOTATION)
     upgrades_in_parallel = concurrency is not None and concurrency.value != "1"
     if upgrades_in_parallel and after.version_node.value != before.version_node.value:
@@ -107,8 +110,8 @@ def _find_template_change(
     if template is None or old_template is None:
         if renamed:
             yield reference.place
-    elif paths := find_template_edits(template, old_template):
+    elif edited_paths := find_template_edits(template, old_template):
         if renamed:
             yield reference.place
         elif not find_forbidden_edits(template, old_template):  # a rejected change starts no rollout
-            yield template.place(*paths[0])
+            yield template.place(*edited_paths[0])

@@ -1,5 +1,6 @@
 """Detect changes to immutable fields, which the API server rejects, so that the commit is never applied.
 
+A MachineDeployment selector that no longer matches its machines is reported too, although the API server accepts it.
 Templates, which are immutable as a whole, have a separate rule.
 """
 
@@ -50,9 +51,10 @@ MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_, new), (_, old) in pair_with_base_objects(tree, before):
+    for (_new_applier, new), (_old_applier, old) in pair_with_base_objects(tree, before):
         violations = (
             *_rejected_edits(new, old, since),
+            *_added_topology(new, old, since),
             *_changed_template_kinds(new, old, since),
             *_orphaning_selectors(new, old),
         )
@@ -61,24 +63,27 @@ def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[Ver
 
 
 def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
-    """Yield a location and message for each edit of an immutable field, and for a topology added to a Cluster."""
-    for rule in IMMUTABLE_FIELDS:
-        if not new.is_kind(rule.kind):
+    """Yield a location and message for each edit of an immutable field."""
+    for field in IMMUTABLE_FIELDS:
+        if not new.is_kind(field.kind):
             continue
-        if rule.api_version and rule.api_version != new.version:
+        if field.api_version and field.api_version != new.version:
             continue
-        old_node = old.root.at(*rule.field_path)
+        old_node = old.root.at(*field.field_path)
         if old_node is None:
             continue
 
-        node = new.root.at(*rule.field_path)
-        name = ".".join(rule.field_path)
-        place = new.place(*rule.field_path)
-        if rule.only_removal_is_rejected and node is None:
+        node = new.root.at(*field.field_path)
+        name = ".".join(field.field_path)
+        place = new.place(*field.field_path)
+        if field.only_removal_is_rejected and node is None:
             yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
-        elif not rule.only_removal_is_rejected and node and node.value != old_node.value:
+        elif not field.only_removal_is_rejected and node and node.value != old_node.value:
             yield place, f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
 
+
+def _added_topology(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
+    """Yield a location and message if an existing Cluster gets a topology without the annotation that allows it."""
     topology = new.root.at("spec", "topology")
     was_classless_cluster = new.is_kind(CLUSTER) and not old.root.at("spec", "topology")
     if topology and was_classless_cluster and not new.annotation_node(ALLOW_TOPOLOGY_ANNOTATION):
@@ -96,10 +101,15 @@ def _changed_template_kinds(new: Object, old: Object, since: str) -> Iterator[tu
 
     old_references = class_template_refs(old)
     for (pool_class, role), reference in class_template_refs(new).items():
-        earlier = old_references.get((pool_class, role), reference)
-        if role != "bootstrap" and (earlier.group, earlier.kind) != (reference.group, reference.kind):
-            change = f"refers to a {reference.kind}, to a {earlier.kind} at {since}"
-            yield reference.place, f"{change}, must not: the API server refuses that; make another ClusterClass"
+        old_reference = old_references.get((pool_class, role))
+        if old_reference is None or role == "bootstrap":
+            continue
+        if (old_reference.group, old_reference.kind) != (reference.group, reference.kind):
+            text = (
+                f"refers to a {reference.kind}, to a {old_reference.kind} at {since}, must not: "
+                "the API server refuses that; make another ClusterClass"
+            )
+            yield reference.place, text
 
 
 def _orphaning_selectors(new: Object, old: Object) -> Iterator[tuple[SourceLocation, str]]:

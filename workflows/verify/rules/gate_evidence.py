@@ -1,7 +1,10 @@
 """Find what the repository shows of a cluster's gate: its config entry, policy, binding and provider controllers.
 
-A repository can serve several management clusters, so an object counts only if its `owner`, the Argo CD Application,
-Flux object or folder that applies it, has the same destination as the pool.
+The gate is a ValidatingAdmissionPolicy that rejects the removal of a machine unless the cluster's RolloutPermit allows
+it. The policy's binding names that permit.
+
+A repository can serve several management clusters, so an object counts only if its applier (the Argo CD Application,
+Flux object or folder that applies it) has the same destination as the pool's.
 """
 
 from collections.abc import Iterator
@@ -46,14 +49,14 @@ def collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvid
 
     cluster = find_cluster_name(tree, (applier, manifest))
     namespace = binding.root.text("spec", "paramRef", "namespace")
-    exempt: tuple[str, ...] | None = None
+    exempt_pool_keys: tuple[str, ...] | None = None  # unknown without the run parameters
     if parameters := find_run_parameters(tree, applier, namespace, cluster):
         providers += (parameters.get("controlPlaneProvider", registry.DEFAULT_PROVIDER),)
-        exempt = tuple(filter(None, parameters.get("exempt", "").split(",")))
+        exempt_pool_keys = tuple(filter(None, parameters.get("exempt", "").split(",")))
 
     return GateEvidence(
         configured_providers=providers,
-        exempt_pool_keys=exempt,
+        exempt_pool_keys=exempt_pool_keys,
         policy=_read_bound_policy(tree, applier, binding, cluster),
         inactive_reason=explain_inactive_binding(tree, applier, binding),
     )
@@ -88,7 +91,7 @@ def explain_inactive_binding(tree: Tree, applier: Applier, binding: Object) -> s
 
 
 def bound_permit_name(item: Object) -> str:
-    """Return the name of the RolloutPermit of a gate's binding. Empty for other objects, also those of `protect`."""
+    """Return the name of the RolloutPermit of a gate's binding. Empty for any other binding or object."""
     is_gate = item.kind == f"{POLICY.name}Binding" and _POLICY_NAME_PREFIX in item.root.text("spec", "policyName")
     return item.root.text("spec", "paramRef", "name") if is_gate else ""
 
@@ -96,10 +99,10 @@ def bound_permit_name(item: Object) -> str:
 def find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | None:
     """Return the ValidatingAdmissionPolicyBinding of the gate of the object's cluster, or None."""
     permit = permit_name(find_cluster_name(tree, (applier, manifest)))
-    for owner, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
+    for other_applier, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
         is_same_namespace = may_be_same_namespace(namespace, manifest.namespace or applier.default_namespace)
-        if owner.destination_cluster_id == applier.destination_cluster_id and is_same_namespace:
+        if other_applier.destination_cluster_id == applier.destination_cluster_id and is_same_namespace:
             return binding
     return None
 
@@ -121,8 +124,8 @@ def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Ob
     candidates = tree.index_visible_objects(applier, name_of).get(name, [])
     return [
         item
-        for owner, item in candidates
-        if owner.destination_cluster_id == applier.destination_cluster_id and item.kind == kind
+        for other_applier, item in candidates
+        if other_applier.destination_cluster_id == applier.destination_cluster_id and item.kind == kind
     ]
 
 
@@ -132,19 +135,23 @@ def find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: Gated
     if adapter is None:
         return
 
+    # The Operator's resource gives the version, but not the controller's ServiceAccount.
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         version = provider.root.text("spec", "version")
         image_tag = f":{version}"
         yield ProviderController(str(provider), parse_image_version(image_tag), service_account="")
 
-    for owner, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
-        if owner.destination_cluster_id != applier.destination_cluster_id:
+    for other_applier, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
+        if other_applier.destination_cluster_id != applier.destination_cluster_id:
             continue
-        metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.default_namespace}
-        namespaced = deployment.plain_data | {"metadata": metadata}
+        # The ServiceAccount is known only with a namespace, which a manifest may leave to its applier.
+        metadata = {"name": deployment.name, "namespace": deployment.namespace or other_applier.default_namespace}
+        deployment_with_namespace = deployment.plain_data | {"metadata": metadata}
         with suppress(Malformed):
-            if find_provider_deployments(adapter, [namespaced], manifest.namespace or applier.default_namespace):
-                yield read_controller(namespaced, adapter)
+            if find_provider_deployments(
+                adapter, [deployment_with_namespace], manifest.namespace or applier.default_namespace
+            ):
+                yield read_controller(deployment_with_namespace, adapter)
 
 
 def _provider_image(item: Object) -> str:

@@ -26,6 +26,7 @@ from workflows.yamls.located import YamlNode
 
 _HEALTH_PATCH = argocd.health_patch()
 HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
+"""The key in argocd-cm whose Lua script replaces the built-in health check of MachineDeployments."""
 DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
 PATCH_COMMAND = (
     f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} "
@@ -35,33 +36,24 @@ BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
 LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
-class _HealthChecks:
-    """Looks up the MachineDeployment health check of each Argo CD instance only once."""
-
-    def __init__(self, tree: Tree) -> None:
-        self._tree = tree
-        self._cache: dict[ArgoCdInstance | None, YamlNode | None] = {}
-
-    def of(self, argo_cd: ArgoCdInstance | None) -> YamlNode | None:
-        if argo_cd not in self._cache:
-            self._cache[argo_cd] = _find_health_check(self._tree, argo_cd)
-        return self._cache[argo_cd]
-
-
 def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding wherever the control plane is applied only after its MachineDeployments are healthy."""
-    health_checks = _HealthChecks(tree)
+    script_by_instance: dict[ArgoCdInstance | None, YamlNode | None] = {}
     for (workers_applier, workers), (control_plane_applier, control_plane) in find_apply_order_pairs(tree):
         if not workers.is_kind(MACHINE_DEPLOYMENT):
             continue
         if workers_applier.flux_manifest and control_plane_applier.flux_manifest:
             yield from _check_flux_wait(tree, workers_applier, control_plane_applier)
-        elif workers_applier is control_plane_applier:
-            workers_wave = get_sync_wave(workers) or 0
-            control_plane_wave = get_sync_wave(control_plane) or 0
-            if workers_wave < control_plane_wave:
-                for argo_cd in tree.argo_cd_instances.find_instances(workers_applier, workers):
-                    yield from _check_argo_cd_wait(argo_cd, health_checks.of(argo_cd), workers)
+        elif workers_applier is control_plane_applier and _is_in_earlier_wave(workers, control_plane):
+            for argo_cd in tree.argo_cd_instances.find_instances(workers_applier, workers):
+                if argo_cd not in script_by_instance:
+                    script_by_instance[argo_cd] = _find_health_script(tree, argo_cd)
+                yield from _check_argo_cd_wait(argo_cd, script_by_instance[argo_cd], workers)
+
+
+def _is_in_earlier_wave(workers: Object, control_plane: Object) -> bool:
+    """Compare the sync waves of two objects. Argo CD's default wave is 0."""
+    return (get_sync_wave(workers) or 0) < (get_sync_wave(control_plane) or 0)
 
 
 def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier: Applier) -> Iterator[VerifyFinding]:
@@ -84,20 +76,20 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
 
 
 def _check_argo_cd_wait(
-    argo_cd: ArgoCdInstance | None, check: YamlNode | None, workers: Object
+    argo_cd: ArgoCdInstance | None, script: YamlNode | None, workers: Object
 ) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
-    `argo_cd` is None if its argocd-cm is not in the repository. `check` is its custom health check, if it has one.
+    `argo_cd` is None if its argocd-cm is not in the repository. `script` is its custom health check, if it has one.
     """
     # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
     is_config_synced = argo_cd is not None and argo_cd.applier.manifest is not None
     command = "" if is_config_synced else PATCH_COMMAND
-    if check:
-        if any(state in str(check.value) for state in BLOCKING_STATES):
+    if script:
+        if any(state in str(script.value) for state in BLOCKING_STATES):
             states = ", ".join(BLOCKING_STATES)
             text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK_REASON}"
-            yield make_error("health-override", ARGO_CD_CONFIG_MAP, check.place, text, next=command)
+            yield make_error("health-override", ARGO_CD_CONFIG_MAP, script.place, text, next=command)
     elif argo_cd:
         text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
         yield make_error("health-override", argo_cd.config_map, argo_cd.config_map.place("data"), text, next=command)
@@ -108,18 +100,18 @@ def _check_argo_cd_wait(
         yield make_warning("health-override", workers, place, text, next=inspect_command)
 
 
-def _find_health_check(tree: Tree, argo_cd: ArgoCdInstance | None) -> YamlNode | None:
+def _find_health_script(tree: Tree, argo_cd: ArgoCdInstance | None) -> YamlNode | None:
     """Return the Lua script with which this Argo CD assesses MachineDeployments, or None if it has no custom one."""
-    checks = tree.argo_cd_instances.find_setting_definitions(argo_cd, HEALTH_KEY)
-    if not checks:
-        checks = _legacy_checks(tree, argo_cd)
-    if not checks:
-        checks = _operator_checks(tree, argo_cd)
-    return checks[0] if checks else None
+    scripts = tree.argo_cd_instances.find_setting_definitions(argo_cd, HEALTH_KEY)
+    if not scripts:
+        scripts = _legacy_scripts(tree, argo_cd)
+    if not scripts:
+        scripts = _operator_scripts(tree, argo_cd)
+    return scripts[0] if scripts else None
 
 
-def _legacy_checks(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
-    """Return the health checks in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
+def _legacy_scripts(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
+    """Return the health scripts in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
 
     Its entries may have wildcards.
     """
@@ -135,11 +127,11 @@ def _legacy_checks(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]
     return exact + by_wildcard  # an exact match takes precedence
 
 
-def _operator_checks(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
-    """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
-    checks = []
+def _operator_scripts(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
+    """Return the MachineDeployment health scripts in the Argo CD operator's ArgoCD resource."""
+    scripts = []
     for setting in tree.argo_cd_instances.find_setting_definitions(argo_cd, "resourceHealthChecks"):
         for entry in setting.items():
-            if entry.text("kind") == MACHINE_DEPLOYMENT.name and (check := entry.at("check")):
-                checks.append(check)
-    return checks
+            if entry.text("kind") == MACHINE_DEPLOYMENT.name and (script := entry.at("check")):
+                scripts.append(script)
+    return scripts

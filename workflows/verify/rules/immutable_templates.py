@@ -43,21 +43,21 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
     An edit is *forbidden* if it is outside the template's mutable fields. It is an error if the values certainly
     differ, such as two image URLs. If they may only be written differently, such as `60s` and `1m`, it is a warning.
     """
-    for (_, item), (_, old) in pair_with_base_objects(tree, before):
-        paths = find_forbidden_edits(item, old)
-        certain_paths = [path for path in paths if _is_real_difference(item, old, path)]
+    for (_new_applier, template), (_old_applier, old) in pair_with_base_objects(tree, before):
+        forbidden_paths = find_forbidden_edits(template, old)
+        certain_paths = [path for path in forbidden_paths if _is_certain_difference(template, old, path)]
         if certain_paths:
-            place = item.place(*certain_paths[0])
-            text = _explain_rejection(item, old, certain_paths[0], since)
-            yield make_error("immutable", item, place, text, next=git_diff_command(since, place))
-        elif paths:
-            place = item.place(*paths[0])
+            place = template.place(*certain_paths[0])
+            text = _explain_rejection(template, old, certain_paths[0], since)
+            yield make_error("immutable", template, place, text, next=git_diff_command(since, place))
+        elif forbidden_paths:
+            place = template.place(*forbidden_paths[0])
             text = (
-                f"{format_field_path(paths[0])} is written differently than at {since}: the object is immutable, "
-                "so the API server rejects it unless its provider takes both for the same; "
+                f"{format_field_path(forbidden_paths[0])} is written differently than at {since}: "
+                "the object is immutable, so the API server rejects it unless its provider takes both for the same; "
                 "try it with kubectl apply --dry-run=server"
             )
-            yield make_warning("immutable", item, place, text, next=git_diff_command(since, place))
+            yield make_warning("immutable", template, place, text, next=git_diff_command(since, place))
 
 
 def _explain_rejection(template: Object, old: Object, path: FieldPath, since: str) -> str:
@@ -83,8 +83,10 @@ def find_forbidden_edits(template: Object, old: Object) -> list[FieldPath]:
     """Return the changed fields of a template that must not change."""
     if not is_immutable(template):
         return []
-    allowed = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(template.kind, ()))
-    return [path for path in find_template_edits(template, old) if not format_field_path(path).startswith(allowed)]
+    mutable_prefixes = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(template.kind, ()))
+    return [
+        path for path in find_template_edits(template, old) if not format_field_path(path).startswith(mutable_prefixes)
+    ]
 
 
 def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
@@ -92,7 +94,7 @@ def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
     return list(find_differences(comparable_spec(template, old), comparable_spec(old), ("spec",)))
 
 
-def _is_real_difference(template: Object, old: Object, path: FieldPath) -> bool:
+def _is_certain_difference(template: Object, old: Object, path: FieldPath) -> bool:
     """Return whether two differently written values certainly differ for the provider's webhook too.
 
     The webhook compares Go values in one API version. To it, `60s` may equal `1m`, and `false` an absent field.
@@ -100,7 +102,7 @@ def _is_real_difference(template: Object, old: Object, path: FieldPath) -> bool:
     if template.kind in KUBEADM_CONFIG_PATHS:
         config_path = format_field_path(("spec", *KUBEADM_CONFIG_PATHS[template.kind]))
         if format_field_path(path).startswith(config_path):
-            return True  # a kubeadm configuration was already normalized for the comparison
+            return True  # `comparable_spec` has already removed mere differences of spelling
 
     value = value_at(template.plain_data, *path)
     old_value = value_at(old.plain_data, *path)
@@ -109,10 +111,11 @@ def _is_real_difference(template: Object, old: Object, path: FieldPath) -> bool:
         if same_group or normalize_duration(value) == normalize_duration(old_value):
             return False
 
-    if template.version != old.version:  # a field may have moved, or changed its shape
+    if template.version != old.version:
+        # Between API versions a field may move or change its shape, so only scalars of one type are comparable.
         return isinstance(value, str | int) and type(value) is type(old_value)
     if template.kind == TALOS_CONFIG_TEMPLATE.name:
-        return True
+        return True  # `comparable_spec` has normalized a Talos configuration too
     are_both_zero = _is_zero(value) and _is_zero(old_value)
     return not are_both_zero
 

@@ -48,25 +48,27 @@ class _LostHost(NamedTuple):
 
 def find_host_losses(tree: Tree, before: Tree) -> list[HostLoss]:
     """Return the hosts that the change removes or powers off, grouped by kind, namespace and cause."""
-    inventories: dict[tuple[str, ...], list[_LostHost]] = {}
+    # An inventory is the hosts of one kind in one namespace of one management cluster.
+    lost_by_inventory: dict[tuple[str, ...], list[_LostHost]] = {}
     for lost in (*_removed_hosts(tree, before), *_powered_off_hosts(tree, before)):
         group, kind, namespace, _ = lost.applier.object_key(lost.host)
-        inventories.setdefault((lost.applier.destination_cluster_id, group, kind, namespace), []).append(lost)
+        inventory_key = lost.applier.destination_cluster_id, group, kind, namespace
+        lost_by_inventory.setdefault(inventory_key, []).append(lost)
 
     losses = []
-    for inventory in inventories.values():
+    for lost_in_inventory in lost_by_inventory.values():
         # Removed and powered-off hosts are counted together, because the same pools lose both.
-        unavailable = [(lost.applier, lost.host) for lost in inventory if lost.outcome is not PruneOutcome.KEPT]
+        unavailable = [(lost.applier, lost.host) for lost in lost_in_inventory if lost.outcome is not PruneOutcome.KEPT]
         evidence = _find_evidence_of_use(before, unavailable)
-        by_cause = group_pairs(((lost.cause, lost.outcome), lost.host) for lost in inventory)
+        by_cause = group_pairs(((lost.cause, lost.outcome), lost.host) for lost in lost_in_inventory)
         for (cause, outcome), lost_hosts in by_cause.items():
             losses.append(HostLoss(tuple(lost_hosts), cause, outcome, evidence))
     return losses
 
 
 def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
-    for applier, host, new_manifest in find_removed_objects(tree, before, lambda item: item.is_host):
-        outcome = predict_pruning(host, applier.manifest, new_manifest)
+    for applier, host, new_applier_manifest in find_removed_objects(tree, before, lambda item: item.is_host):
+        outcome = predict_pruning(host, applier.manifest, new_applier_manifest)
         if outcome is PruneOutcome.KEPT:
             cause = "no longer applied, but not pruned either"
         elif outcome is PruneOutcome.ON_REQUEST:
@@ -80,8 +82,10 @@ def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
 
 def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
     for (_, host), (applier, old_host) in pair_with_base_objects(tree, before):
+        # An absent `online` means false.
         is_off = host.is_host and host.root.text("spec", "online") in ("", "False")
         if is_off and old_host.root.text("spec", "online") == "True":
+            # Nothing is pruned, but the pools lose the host as surely as if it were deleted.
             yield _LostHost(applier, old_host, "powered off", PruneOutcome.DELETED)
 
 
@@ -103,10 +107,12 @@ def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
 
     for demand in compute_demands(pools, all_hosts):
         remaining = demand.host_names - {host.name for _, host in lost_hosts}
-        if remaining != demand.host_names and len(remaining) < demand.machine_count:
+        loses_hosts = remaining != demand.host_names
+        if loses_hosts and len(remaining) < demand.machine_count:
             return f"The other existing hosts can hold {len(remaining)} of {demand}"
     return ""
 
 
 def _is_marked_in_use(host: Object) -> bool:
+    """Return whether one of `_IN_USE_FIELDS` is true or a non-empty mapping."""
     return any(host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _IN_USE_FIELDS)
