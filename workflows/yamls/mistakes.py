@@ -37,26 +37,28 @@ def format_validation_errors(
     """
     messages: list[tuple[SourceLocation, str]] = []
     reported = set()
+    # Shortest paths first, so that the outermost use of a repeated value is the one that is reported.
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
         node, path = _locate(root, problem["loc"])
-        complaint = _describe_error(problem, node, model, pattern_descriptions, parent_keys or {})
+        description = _describe_problem(problem, node, model, pattern_descriptions, parent_keys or {})
         last_key = problem["loc"][-1:]
-        identity = (node.place, last_key, complaint)
+        identity = (node.place, last_key, description)
         if identity not in reported:
             reported.add(identity)
-            messages.append((node.place, f"{path}: {complaint}"))
+            messages.append((node.place, f"{path}: {description}"))
 
     messages.sort(key=itemgetter(0))
     return [f"{place.path}:{place.line}: {message}" for place, message in messages]
 
 
-def _describe_error(
+def _describe_problem(
     problem: Any,
     node: YamlNode,
     model: type[BaseModel],
     pattern_descriptions: Mapping[str, str],
     parent_keys: Mapping[str, str],
 ) -> str:
+    """Describe one item of `ValidationError.errors()`. Its "loc" is the path of keys to the invalid value."""
     error_type = problem["type"]
     context = problem.get("ctx", {})
     if error_type == "missing":
@@ -65,10 +67,10 @@ def _describe_error(
         return str(context["error"])
     if error_type == "extra_forbidden":
         *parents, key = problem["loc"]
-        return _describe_unknown_key(str(key), _keys_at(model, parents), parent_keys)
+        return _describe_unknown_key(str(key), _valid_keys_at(model, parents), parent_keys)
 
     if error_type == "model_type":
-        expected = f"a mapping; its keys are {', '.join(_keys_at(model, problem['loc']))}"
+        expected = f"a mapping; its keys are {', '.join(_valid_keys_at(model, problem['loc']))}"
     elif error_type == "string_pattern_mismatch":
         expected = pattern_descriptions[context["pattern"]]
     else:
@@ -108,23 +110,23 @@ def _locate(root: YamlNode, keys: Keys) -> tuple[YamlNode, str]:
     node = root
     path = ""
     for key in keys:
-        node, absent = node.find_nearest(key)
+        node, missing_keys = node.find_nearest(key)
         if not isinstance(key, int):
             path += f".{key}"
-        elif not absent:
+        elif not missing_keys:
             path += f"[{key}]"
     return node, path.removeprefix(".") or "the file"
 
 
-def _keys_at(model: type[BaseModel], keys: Keys) -> list[str]:
+def _valid_keys_at(model: type[BaseModel], keys: Keys) -> list[str]:
     """Return the valid keys of the mapping that `keys` lead to."""
     for key in keys:
-        if isinstance(key, str):
+        if isinstance(key, str):  # skip list indexes, because `_model_of` has already unwrapped the list
             field = next(info for name, info in model.model_fields.items() if key in (info.alias, name))
             model = _model_of(field.annotation)
     return [str(info.alias) for info in model.model_fields.values()]
 
 
 def _model_of(annotation: Any) -> type[BaseModel]:
-    """Return the model class inside an optional or list annotation."""
+    """Return the model class inside an optional or list annotation, such as `Pool` in `tuple[Pool, ...] | None`."""
     return annotation if isinstance(annotation, type) else _model_of(annotation.__args__[0])

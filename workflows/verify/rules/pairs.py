@@ -1,4 +1,4 @@
-"""Determine which Cluster API objects must be applied before others.
+"""Determine which Cluster API objects must be applied before others, and to which cluster each belongs.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
 """
@@ -14,11 +14,7 @@ from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, clos
 
 _UNKNOWN_CLUSTER = ""
 SKIPPED_KEY = "\0"
-"""A dummy key for the objects to skip when objects are grouped by name. It matches no real name.
-
-For example, when MachineDeployments are grouped by cluster name, or Clusters by control-plane name, all other kinds get
-this key.
-"""
+"""The key for irrelevant kinds in `Tree.index_visible_objects`, which needs one for every object. No name equals it."""
 
 
 def find_apply_order_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
@@ -36,20 +32,20 @@ def _can_check_order(first: AppliedObject, second: AppliedObject) -> bool:
     first_applier, _ = first
     second_applier, second_object = second
     if first_applier.has_external_flux or second_applier.has_external_flux:
-        return False  # the tree does not show their order
-    # A name with an unfilled clusterctl variable links objects only within one template.
+        return False  # Flux objects outside this repository determine the order
+    # A name such as ${CLUSTER_NAME}-cp may be filled in differently for each applier.
     return first_applier is second_applier or CLUSTERCTL_VARIABLE not in second_object.name
 
 
 def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
     for applier, item in tree.checked_objects:
         if item.is_kind(MACHINE_DEPLOYMENT):
-            for owner, template in resolve_references(tree, applier, item):
-                if any(map(template.is_kind, BOOTSTRAP_TEMPLATES)):
-                    yield (owner, template), (applier, item)
+            for template_applier, template in resolve_references(tree, applier, item):
+                if any(template.is_kind(kind) for kind in BOOTSTRAP_TEMPLATES):
+                    yield (template_applier, template), (applier, item)
         elif item.control_plane_adapter:  # a control plane of a supported provider
-            for workers in _find_workers(tree, applier, item):
-                yield workers, (applier, item)
+            for worker_pool in _find_workers(tree, applier, item):
+                yield worker_pool, (applier, item)
 
 
 def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[AppliedObject]:
@@ -63,9 +59,9 @@ def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[A
 
     workers = []
     for name in cluster_names:
-        for owner, pool in pools_by_cluster.get(name, []):
+        for pool_applier, pool in pools_by_cluster.get(name, []):
             if may_be_same_namespace(pool.namespace, control_plane.namespace):
-                workers.append((owner, pool))
+                workers.append((pool_applier, pool))
     return closest_candidates(applier, workers)
 
 
@@ -77,18 +73,23 @@ def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
     if name := declared_cluster_name(item):
         return name
-    for _, cluster in tree.index_visible_objects(applier, _control_plane_key).get(item.name, []):
+    clusters_by_control_plane = tree.index_visible_objects(applier, _control_plane_key)
+    for _, cluster in clusters_by_control_plane.get(item.name, []):
         if any(reference.points_to(item) for reference in list_references(cluster)):
             return cluster.name
-    return ""
+    return _UNKNOWN_CLUSTER
 
 
 def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
     """Return the name of the cluster of a Cluster, a pool or a RolloutPermit. Empty if it is unknown."""
     applier, item = applied
     if item.is_kind(ROLLOUT_PERMIT):
-        return item.name.removeprefix(permit_name(""))
-    return item.name if item.is_kind(CLUSTER) else cluster_of_control_plane(tree, applier, item)
+        permit_prefix = permit_name("")
+        return item.name.removeprefix(permit_prefix)
+    if item.is_kind(CLUSTER):
+        return item.name
+    # This also works for a MachineDeployment, which declares its cluster's name.
+    return cluster_of_control_plane(tree, applier, item)
 
 
 def _control_plane_key(item: Object) -> str:

@@ -1,6 +1,9 @@
 """Detect a commit that rolls out several MachineDeployments of one cluster at once.
 
-Cluster API applies `maxUnavailable` to each of them separately, so their unavailable machines add up.
+Cluster API applies `maxUnavailable` to each of them separately, so their unavailable machines add up. A cluster with
+the orchestrator's gate is not affected, because the gate takes the pools in turn.
+
+`before` is the repository at the git revision `since`, and `tree` is the repository with the change.
 """
 
 from collections.abc import Iterator
@@ -41,29 +44,32 @@ class _RollingPool(NamedTuple):
 
 def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
-    rolling_pools: dict[_ClusterKey, list[_RollingPool]] = {}
+    pools_by_cluster: dict[_ClusterKey, list[_RollingPool]] = {}
     topology_clusters: set[_ClusterKey] = set()
 
-    for pair in pair_with_base_objects(tree, before):
-        applier, new = pair.after
-        if not (new.is_kind(MACHINE_DEPLOYMENT) or new.is_kind(CLUSTER)) or _stays_gated(tree, before, pair):
+    for change in pair_with_base_objects(tree, before):
+        applier, manifest = change.after
+        defines_workers = manifest.is_kind(MACHINE_DEPLOYMENT) or manifest.is_kind(CLUSTER)
+        if not defines_workers:
+            continue
+        if _stays_gated(tree, before, change):
             continue
 
-        if new.is_kind(CLUSTER):
-            cluster = _cluster_key(applier, new)
-            rolling_pools.setdefault(cluster, []).extend(_rolling_topology_pools(tree, before, pair))
-            if new.root.at("spec", "topology"):
+        if manifest.is_kind(CLUSTER):
+            cluster = _cluster_key(applier, manifest)
+            pools_by_cluster.setdefault(cluster, []).extend(_rolling_topology_pools(tree, before, change))
+            if manifest.root.at("spec", "topology"):
                 topology_clusters.add(cluster)
-        elif rolling := _rolling_deployment(tree, pair):
-            rolling_pools.setdefault(_cluster_key(applier, new), []).append(rolling)
+        elif pool := _rolling_deployment(tree, change):
+            pools_by_cluster.setdefault(_cluster_key(applier, manifest), []).append(pool)
 
-    for cluster, pools in rolling_pools.items():
-        yield from _cluster_findings(pools, since, has_class=cluster in topology_clusters)
+    for cluster, pools in pools_by_cluster.items():
+        yield from _cluster_findings(pools, since, has_topology=cluster in topology_clusters)
 
 
-def _stays_gated(tree: Tree, before: Tree, pair: ObjectChange) -> bool:
+def _stays_gated(tree: Tree, before: Tree, change: ObjectChange) -> bool:
     """Return whether both commits have the gate. One that arrives with the change may be applied after the pools."""
-    return is_gated(tree, *pair.after) and is_gated(before, *pair.before)
+    return is_gated(tree, *change.after) and is_gated(before, *change.before)
 
 
 def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
@@ -71,24 +77,28 @@ def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
     return _ClusterKey(applier.destination_cluster_id, manifest.namespace or applier.default_namespace, name)
 
 
-def _rolling_deployment(tree: Tree, pair: ObjectChange) -> _RollingPool | None:
-    applier, deployment = pair.after
-    fields = find_rollout_fields(pair)
+def _rolling_deployment(tree: Tree, change: ObjectChange) -> _RollingPool | None:
+    """Return the changed MachineDeployment, or None if it does not roll out or is exempt."""
+    applier, deployment = change.after
+    fields = find_rollout_fields(change)
     if fields and not is_exempt(tree, applier, deployment, pool=deployment):
         return _RollingPool(deployment, deployment.place(*fields[0]))
     return None
 
 
-def _rolling_topology_pools(tree: Tree, before: Tree, pair: ObjectChange) -> list[_RollingPool]:
-    applier, cluster = pair.after
-    changes = find_rolling_pools(TopologyCluster(tree, *pair.after), TopologyCluster(before, *pair.before))
-    return [_RollingPool(pool, place) for pool, place in changes if not is_exempt(tree, applier, cluster, pool)]
+def _rolling_topology_pools(tree: Tree, before: Tree, change: ObjectChange) -> list[_RollingPool]:
+    """Return the pools in a Cluster's `spec.topology` that roll out and are not exempt."""
+    applier, cluster = change.after
+    pools = find_rolling_pools(TopologyCluster(tree, *change.after), TopologyCluster(before, *change.before))
+    return [
+        _RollingPool(pool, edited_line) for pool, edited_line in pools if not is_exempt(tree, applier, cluster, pool)
+    ]
 
 
-def _cluster_findings(pools: list[_RollingPool], since: str, *, has_class: bool) -> Iterator[VerifyFinding]:
+def _cluster_findings(pools: list[_RollingPool], since: str, *, has_topology: bool) -> Iterator[VerifyFinding]:
     """Yield an error for each of one cluster's rolling pools, if there are several.
 
-    `has_class` is whether the cluster is based on a ClusterClass.
+    `has_topology` is whether the cluster is based on a ClusterClass.
     """
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
@@ -96,13 +106,13 @@ def _cluster_findings(pools: list[_RollingPool], since: str, *, has_class: bool)
 
     violation = parallel_rollout_finding(names, f"change since {since}", allowed=1)
     text = sentences.format_with_fix(violation.text, violation.remedies)
-    edited_lines = {place for _, place in pools}
+    edited_lines = {edited_line for _, edited_line in pools}
     if len(edited_lines) < len(names):  # one line changes several pools, so the commit cannot be split
-        hint = _SEPARATE_CLASSES_HINT if has_class else _SEPARATE_PATCHES_HINT
+        hint = _SEPARATE_CLASSES_HINT if has_topology else _SEPARATE_PATCHES_HINT
         text = f"{text}; to do so, {hint}"
 
-    for pool, place in pools:
-        yield make_error("parallel-deployments", pool, place, text, next=git_diff_command(since, place))
+    for pool, edited_line in pools:
+        yield make_error("parallel-deployments", pool, edited_line, text, next=git_diff_command(since, edited_line))
 
 
 def find_rollout_fields(pair: ObjectChange) -> list[FieldPath]:

@@ -7,7 +7,7 @@ A *generator* makes kustomize build a Secret from literals or files. `check_plai
 3. The objects as they are applied, because a patch may have added a value.
 4. The Secrets with literal values in Helm templates.
 
-One value can appear in several passes. They share `seen`, the locations already handled, so that it is reported once.
+One value can appear in several passes. They share `reported`, the locations already handled, to avoid duplicates.
 
 A file that is readable in the working directory may still be encrypted when git commits it, so a finding also requires
 `tree.stores_plaintext`.
@@ -35,26 +35,39 @@ Without it, kind and name are encrypted too and the file cannot be applied.
 
 def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each plaintext secret in a generator, a manifest, a patch or a Helm template."""
-    seen: set[SourceLocation] = set()
+    reported: set[SourceLocation] = set()
     secret_files = {item.file_path for item in tree.raw_objects if item.kind == "Secret"}
+    yield from _check_kustomizations(tree, reported, secret_files)
+    yield from _check_raw_objects(tree, reported, secret_files)
+    yield from _check_applied_objects(tree, reported)
+    yield from _check_helm_templates(tree, reported)
+
+
+def _check_kustomizations(tree: Tree, reported: set[SourceLocation], secret_files: set[str]) -> Iterator[VerifyFinding]:
     for document in (*tree.documents, *_outside_kustomizations(tree)):
         for entry in normalize_keys(document).items("secretGenerator"):
-            yield from check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secret_files)
+            yield from check_generator(tree, entry, f"secretGenerator {entry.text('name')}", reported, secret_files)
 
+
+def _check_raw_objects(tree: Tree, reported: set[SourceLocation], secret_files: set[str]) -> Iterator[VerifyFinding]:
     for item in tree.raw_objects:
         is_ksops = (item.kind, item.group) == KSOPS_KIND
         is_builtin_generator = (item.kind, item.version) == ("SecretGenerator", "builtin")
         if is_ksops or is_builtin_generator:
-            yield from check_generator(tree, item.root, str(item), seen, secret_files)
-        yield from _check_secret(tree, item, seen, is_raw=True)
+            yield from check_generator(tree, item.root, str(item), reported, secret_files)
+        yield from _check_secret(tree, item, reported, suggest_sops=True)
 
-    for _, item in tree.applied_objects:  # catches values added by patches
+
+def _check_applied_objects(tree: Tree, reported: set[SourceLocation]) -> Iterator[VerifyFinding]:
+    for _, item in tree.applied_objects:
         if not tree.charts.is_template(item.file_path):
-            yield from _check_secret(tree, item, seen, is_raw=False)
+            yield from _check_secret(tree, item, reported, suggest_sops=False)
 
+
+def _check_helm_templates(tree: Tree, reported: set[SourceLocation]) -> Iterator[VerifyFinding]:
     for path in sorted(tree.chart_template_paths):
         for item in find_literal_secrets(tree.document_cache.read_text(path) or "", path):
-            yield from _check_secret(tree, item, seen, is_raw=False)
+            yield from _check_secret(tree, item, reported, suggest_sops=False)
 
 
 def _outside_kustomizations(tree: Tree) -> Iterator[YamlNode]:
@@ -67,22 +80,27 @@ def _outside_kustomizations(tree: Tree) -> Iterator[YamlNode]:
             yield kustomization
 
 
-def _check_secret(tree: Tree, item: Object, seen: set[SourceLocation], *, is_raw: bool) -> Iterator[VerifyFinding]:
-    """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported.
+def _check_secret(
+    tree: Tree, item: Object, reported: set[SourceLocation], *, suggest_sops: bool
+) -> Iterator[VerifyFinding]:
+    """Yield an error if a Secret has plaintext values, and add their locations to `reported`.
 
-    `is_raw` is true if the Secret is taken straight from its file, so that encrypting that file can be suggested.
+    Set `suggest_sops` only for a Secret that is taken straight from its file, where encrypting that file helps.
     """
-    if item.kind != "Secret" or item.group:
+    is_core_secret = item.kind == "Secret" and not item.group
+    if not is_core_secret:
         return
 
     unreported = [
-        (key, place) for key, place in plaintext_keys(item) if place not in seen and tree.stores_plaintext(place.path)
+        (key, place)
+        for key, place in plaintext_keys(item)
+        if place not in reported and tree.stores_plaintext(place.path)
     ]
-    seen |= {place for _, place in unreported}
+    reported.update(place for _, place in unreported)
     if unreported:
         _, place = unreported[0]
         text = f"{', '.join(key for key, _ in unreported)} {PLAINTEXT_MESSAGE}"
-        command = _encrypt_command(item, place) if is_raw else ""
+        command = _encrypt_command(item, place) if suggest_sops else ""
         yield make_error("plaintext-secret", item, place, text, next=command)
 
 

@@ -28,17 +28,23 @@ def check_manifest(manifest: Object) -> Iterator[VerifyFinding]:
         )
         return
 
-    strategy_path = _strategy_path(manifest)
     try:
         pool = parse_pool(manifest)
     except Malformed as error:
         yield make_error("malformed", manifest, manifest.place(*error.field_path), error.problem)
         return
 
+    yield from _check_strategy_and_size(manifest, pool)
+
+
+def _check_strategy_and_size(manifest: Object, pool: Pool) -> Iterator[VerifyFinding]:
+    strategy_path = _strategy_path(manifest)
     problems = list(check_pool_strategy(pool))
     if not manifest.is_kind(MACHINE_DEPLOYMENT):
+        # With two control-plane machines, etcd tolerates no failure.
         problems += check_pool_size(pool, allow_two=False)
     for problem in problems:
+        # A problem names a field within the strategy. One without a field is about the size.
         path = (*strategy_path, *problem.field) if problem.field else _replicas_path(manifest)
         text = sentences.format_with_fix(problem.text, problem.remedies)
         if manifest.is_scaled_to_zero:
@@ -49,10 +55,11 @@ def check_manifest(manifest: Object) -> Iterator[VerifyFinding]:
 
 def parse_pool(manifest: Object) -> Pool:
     """Return a Pool with the strategy and size from a MachineDeployment or control plane manifest. Raises Malformed."""
+    is_workers = manifest.is_kind(MACHINE_DEPLOYMENT)
     return replace(
         BLANK_POOL,
-        scope=Scope.WORKERS if manifest.is_kind(MACHINE_DEPLOYMENT) else Scope.CONTROL_PLANE,
-        replicas=_effective_replicas(manifest),
+        scope=Scope.WORKERS if is_workers else Scope.CONTROL_PLANE,
+        replicas=_worker_replicas(manifest) if is_workers else _declared_replicas(manifest),
         strategy=parse_strategy(manifest.plain_data, *_strategy_path(manifest)),
     )
 
@@ -62,20 +69,21 @@ def _strategy_path(manifest: Object) -> tuple[str, ...]:
     return adapter.strategy_path if adapter else deployment_strategy_path(manifest.version)
 
 
-def _effective_replicas(manifest: Object) -> int:
-    """Return the replica count with which to validate a pool: at least 1 for a MachineDeployment.
+def _declared_replicas(manifest: Object) -> int:
+    return get_replicas(manifest.plain_data, *_replicas_path(manifest)) or 0
+
+
+def _worker_replicas(manifest: Object) -> int:
+    """Return a MachineDeployment's size. An empty pool counts as 1, so that it is checked as if it were scaled up.
 
     If an autoscaled MachineDeployment sets no replicas, use the autoscaler's minimum, as Cluster API does.
     """
-    if not manifest.is_kind(MACHINE_DEPLOYMENT):
-        return get_replicas(manifest.plain_data, *_replicas_path(manifest)) or 0
-
     min_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-min-size")
     max_size = manifest.root.text("metadata", "annotations", f"{AUTOSCALER_PREFIX}-max-size")
     is_autoscaled = bool(max_size) and min_size.isdecimal()
     if is_autoscaled and not manifest.root.text("spec", "replicas"):
         return max(int(min_size), 1)
-    return get_replicas(manifest.plain_data, *_replicas_path(manifest)) or 1
+    return _declared_replicas(manifest) or 1
 
 
 def _replicas_path(manifest: Object) -> tuple[str, ...]:

@@ -3,6 +3,8 @@
 This includes renaming a pool, which is not a rolling update.
 
 An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+`applier.manifest` is that Application or Flux object, and None for a folder. Its *destination* is the cluster to which
+it applies objects. `before` is the repository at the git revision `since`, and `tree` is the one with the change.
 """
 
 from collections.abc import Iterator
@@ -15,6 +17,8 @@ from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules.changes import git_diff_command
 from workflows.verify.tree import Tree, name_of
 
+_RULE_ID = "parallel-deployments"
+"""Like a parallel rollout, pruning takes several machines down at once."""
 PRUNED_CLAUSE = "and prunes: that deletes all its machines at once"
 OWNED_CLAUSE = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
 PRUNING_UNKNOWN_CLAUSE = "which this tree does not show"
@@ -26,18 +30,19 @@ def check_pruned_pools(tree: Tree, before: Tree, since: str) -> Iterator[VerifyF
         # The rules run twice: for the deployed manifests, and for the others.
         if applier.is_deployed != tree.is_checking_deployed:
             continue
-        if predict_pruning(resource, applier.manifest, new_manifest) is not PruneOutcome.DELETED:
-            continue
+        if predict_pruning(resource, applier.manifest, new_manifest) is PruneOutcome.DELETED:
+            yield _report_dropped_pool(applier, resource, new_manifest, since)
 
-        command = git_diff_command(since, resource.place())
-        if new_manifest:
-            consequence = OWNED_CLAUSE if _is_kept_by_argo_cd(resource, new_manifest) else PRUNED_CLAUSE
-            text = f"no longer applies {resource}, {consequence}"
-            place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
-            yield make_warning("parallel-deployments", new_manifest, place, text, next=command)
-        else:
-            text = describe_removal(applier, resource)
-            yield make_warning("parallel-deployments", resource, resource.place(), text, next=command)
+
+def _report_dropped_pool(applier: Applier, resource: Object, new_manifest: Object | None, since: str) -> VerifyFinding:
+    """Return a warning at the applier's prune setting, or at the object if the applier has no new manifest."""
+    command = git_diff_command(since, resource.place())
+    if not new_manifest:
+        return make_warning(_RULE_ID, resource, resource.place(), describe_removal(applier, resource), next=command)
+
+    consequence = OWNED_CLAUSE if _is_kept_by_argo_cd(resource, new_manifest) else PRUNED_CLAUSE
+    place = new_manifest.place(*PRUNE_FIELDS[new_manifest.kind])
+    return make_warning(_RULE_ID, new_manifest, place, f"no longer applies {resource}, {consequence}", next=command)
 
 
 def describe_removal(applier: Applier, resource: Object) -> str:
@@ -51,27 +56,28 @@ def describe_removal(applier: Applier, resource: Object) -> str:
 def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object | None]]:
     """Yield each Cluster or pool that Argo CD or Flux applied before the change, but no longer applies.
 
-    `before` is the old repository and `tree` the new one. Each item has three parts: the Application or Kustomization
-    that used to apply the object, the object itself, and the new manifest of that Application or Kustomization.
+    Each item is (old applier, object, the applier's new manifest). The last is None unless the applier is an
+    Application or Kustomization that still exists.
     """
     new_manifests = {
         applier.identity: applier.manifest
         for applier in tree.appliers
         if applier.manifest and applier.manifest.kind in PRUNE_FIELDS
     }
-    broken_appliers = find_broken_applier_ids(tree)
+    broken_applier_ids = find_broken_applier_ids(tree)
     for applier, resource in before.applied_objects:
         if not applier.is_deployed or not has_machines(resource):
             continue
-        if applier.identity in broken_appliers or resource.file_path in tree.document_cache.findings_by_path:
+        is_unreadable = resource.file_path in tree.document_cache.findings_by_path
+        if applier.identity in broken_applier_ids or is_unreadable:
             continue  # a failed build prunes nothing
 
         if _has_left_destination(tree, before, applier, resource):
             yield applier, resource, new_manifests.get(applier.identity)
 
 
-def _has_left_destination(after: Tree, before: Tree, applier: Applier, resource: Object) -> bool:
-    destinations = _find_destinations(after, applier, resource)
+def _has_left_destination(tree: Tree, before: Tree, applier: Applier, resource: Object) -> bool:
+    destinations = _find_destinations(tree, applier, resource)
     if applier.destination_cluster_id in destinations:
         return False
     # A cluster's identifier can change between commits, so the object must also reach fewer clusters than before.
@@ -82,7 +88,7 @@ def find_broken_applier_ids(tree: Tree) -> set[str]:
     """Return the identities of the appliers whose build has an error."""
     identities = set()
     for applier in tree.appliers:
-        if any(problem.severity is Severity.ERROR for problem in applier.findings):
+        if any(finding.severity is Severity.ERROR for finding in applier.findings):
             identities.add(applier.identity)
     return identities
 
@@ -92,14 +98,13 @@ def _find_destinations(tree: Tree, applier: Applier, resource: Object) -> list[s
 
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
+    namespace = resource.namespace or applier.default_namespace
     destinations = []
     for other_applier, other in tree.index_visible_objects(applier, name_of).get(resource.name, []):
         is_leftover = applier.manifest and not other_applier.manifest
         if is_leftover or (other.group, other.kind) != (resource.group, resource.kind):
             continue
-        if may_be_same_namespace(
-            other.namespace or other_applier.default_namespace, resource.namespace or applier.default_namespace
-        ):
+        if may_be_same_namespace(other.namespace or other_applier.default_namespace, namespace):
             destinations.append(other_applier.destination_cluster_id)
     return destinations
 

@@ -17,13 +17,17 @@ from workflows.yamls.located import SourceLocation
 TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 BOOTSTRAP_REF_PATH = (*TEMPLATE_SPEC_PATH, "bootstrap", "configRef")
 INFRASTRUCTURE_REF_PATH = (*TEMPLATE_SPEC_PATH, "infrastructureRef")
+_WORKER_CLASSES_PATH = ("spec", "workers", "machineDeployments")
 NO_WORKER_CLASS = ""
 """The worker class under which `class_template_refs` lists the templates of the control plane and the cluster."""
+
+_ClassAndRole = tuple[str, str]
+"""Identifies a template in a ClusterClass, such as ("gpu", "bootstrap")."""
 
 
 @dataclass(frozen=True, slots=True)
 class TemplateReference:
-    """A reference from one object to another that must exist. `place` is where the reference is written."""
+    """A reference to a template or another object that must exist, such as a Cluster. It is written at `place`."""
 
     referrer: Object
     place: SourceLocation
@@ -48,9 +52,9 @@ class TemplateReference:
 def list_references(referrer: Object) -> Iterator[TemplateReference]:
     """Yield the references of a pool, a Machine, a Cluster or a ClusterClass. Other kinds have none."""
     if referrer.is_machine_kind:
-        spec = ("spec",) if referrer.kind == "Machine" else TEMPLATE_SPEC_PATH
-        yield from _read_reference(referrer, *spec, "bootstrap", "configRef")
-        yield from _read_reference(referrer, *spec, "infrastructureRef")
+        spec_path = ("spec",) if referrer.kind == "Machine" else TEMPLATE_SPEC_PATH
+        yield from _read_reference(referrer, *spec_path, "bootstrap", "configRef")
+        yield from _read_reference(referrer, *spec_path, "infrastructureRef")
         yield from _cluster_references(referrer)
     elif referrer.control_plane_adapter:  # only a supported control plane has one
         yield from _read_reference(referrer, *referrer.control_plane_adapter.infrastructure_path)
@@ -71,7 +75,7 @@ def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[Appli
     return targets
 
 
-def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], TemplateReference]:
+def class_template_refs(cluster_class: Object) -> dict[_ClassAndRole, TemplateReference]:
     """Return a ClusterClass's template references, keyed by worker class and role.
 
     For example, ("gpu", "bootstrap") is the bootstrap template of the worker class `gpu`. Templates that belong to no
@@ -85,27 +89,28 @@ def class_template_refs(cluster_class: Object) -> dict[tuple[str, str], Template
     return templates
 
 
-def class_inline_templates(cluster_class: Object) -> dict[tuple[str, str], object]:
+def class_inline_templates(cluster_class: Object) -> dict[_ClassAndRole, object]:
     """Return the machines' templates that a ClusterClass contains itself, as Cluster API 1.15 allows."""
     templates = {}
     for key, path in _template_paths(cluster_class).items():
         template = cluster_class.root.at(*path, "template")
-        if template and key != (NO_WORKER_CLASS, "infrastructure"):
+        is_cluster_infrastructure = key == (NO_WORKER_CLASS, "infrastructure")  # no machine is made from it
+        if template and not is_cluster_infrastructure:
             templates[key] = template.to_python()
     return templates
 
 
-def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | int, ...]]:
+def _template_paths(cluster_class: Object) -> dict[_ClassAndRole, tuple[str | int, ...]]:
     """Return where a ClusterClass has each template. v1beta1 nests a pool's templates one level deeper."""
-    paths: dict[tuple[str, str], tuple[str | int, ...]] = {
+    paths: dict[_ClassAndRole, tuple[str | int, ...]] = {
         (NO_WORKER_CLASS, "infrastructure"): ("spec", "infrastructure"),
         (NO_WORKER_CLASS, "controlPlane"): ("spec", "controlPlane"),
         (NO_WORKER_CLASS, "machineInfrastructure"): ("spec", "controlPlane", "machineInfrastructure"),
     }
-    for number, pool in enumerate(cluster_class.root.items("spec", "workers", "machineDeployments")):
-        nesting = ("template",) if pool.at("template") else ()
+    for index, worker_class in enumerate(cluster_class.root.items(*_WORKER_CLASSES_PATH)):
+        nesting = ("template",) if worker_class.at("template") else ()
         for role in ("bootstrap", "infrastructure"):
-            paths[pool.text("class"), role] = ("spec", "workers", "machineDeployments", number, *nesting, role)
+            paths[worker_class.text("class"), role] = (*_WORKER_CLASSES_PATH, index, *nesting, role)
     return paths
 
 

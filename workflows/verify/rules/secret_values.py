@@ -13,15 +13,20 @@ from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SECRET_PLACEHOLDER = re.compile(
-    r"\$\{\w+(:?[=-][^}]*)?\}|\$\(\w+\)|<[^>]*>|\{\{.*\}\}|(vault:|ref\+|op://)\S+",
+    r"\$\{\w+(:?[=-][^}]*)?\}"  # ${NAME} or ${NAME:=default}
+    r"|\$\(\w+\)"  # $(NAME)
+    r"|<[^>]*>"  # <path:to/secret>
+    r"|\{\{.*\}\}"  # a Go template expression
+    r"|(vault:|ref\+|op://)\S+",  # an address in a secret store
     re.DOTALL,
 )
 """Matches placeholders that Flux, Argo CD's vault plugin, a template, vals, bank-vaults or 1Password fills in."""
 ENCRYPTED_VALUE = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
-PUBLIC_KEY_MATERIAL = re.compile(
-    r"\s*(-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*)+"
-    r"|((\S+ )?(ssh|ecdsa|sk)-\S+ AAAA[\w+/=]++(?> [^\n]*|)\s*+)+"
-)
+"""Matches the start of a value that sops, age, PGP or Ansible Vault has encrypted."""
+_PUBLIC_PEM_BLOCK = r"-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*"
+_SSH_PUBLIC_KEY = r"(\S+ )?(ssh|ecdsa|sk)-\S+ AAAA[\w+/=]++(?> [^\n]*|)\s*+"
+"""A line such as `[host] ssh-ed25519 AAAA... [comment]`. The possessive and atomic parts prevent backtracking."""
+PUBLIC_KEY_MATERIAL = re.compile(rf"\s*({_PUBLIC_PEM_BLOCK})+|({_SSH_PUBLIC_KEY})+")
 """Matches certificates and public keys, which are not secret."""
 ARGO_CD_SECRET_LABEL = "argocd.argoproj.io/secret-type"  # noqa: S105 - a name
 ARGO_CD_HARMLESS_KEYS = frozenset(
@@ -45,6 +50,7 @@ NO_KEY = ""
 
 
 def plaintext_keys(secret: Object) -> Iterator[tuple[str, SourceLocation]]:
+    """Yield the key and location of each of a Secret's values that is a plaintext secret."""
     for field in ("data", "stringData"):
         for key, node in secret.root.entries(field).items():
             text = "" if node.value is None else str(node.value)
@@ -66,7 +72,7 @@ def holds_only_manifests(secret: YamlNode, text: str) -> bool:
 
     for manifest in manifests:
         objects = objects_in(manifest)
-        if not objects:
+        if not objects:  # arbitrary YAML may be a secret
             return False
         secrets = [item for item in objects if item.kind == "Secret"]
         if any(list(plaintext_keys(embedded)) for embedded in secrets):
@@ -78,8 +84,13 @@ def is_secret(key: str, text: str, argo_cd_type: str) -> bool:
     """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD type label, if any."""
     if is_safe_to_commit(text) or is_provider_setting(key, text):
         return False
-    if not argo_cd_type:
-        return True
+    if argo_cd_type:
+        return _is_argo_cd_credential(key, text)
+    return True
+
+
+def _is_argo_cd_credential(key: str, text: str) -> bool:
+    """Tell credentials from the ordinary settings that Argo CD keeps in the same Secret."""
     if key == "config":
         return not TLS_ONLY_CONFIG.fullmatch(text)
     return key not in ARGO_CD_HARMLESS_KEYS or bool(URL_PASSWORD.search(text))
@@ -115,7 +126,7 @@ def parse_env_file(text: str) -> Iterator[tuple[str, str]]:
     for line in map(str.strip, text.splitlines()):
         if line.startswith(("#", "sops_")):  # a comment, or the metadata that sops adds
             continue
-        if pair := ENV_LINE.fullmatch(line):
-            yield pair[1], pair[2]
+        if assignment := ENV_LINE.fullmatch(line):
+            yield assignment[1], assignment[2]
         else:
             yield NO_KEY, line

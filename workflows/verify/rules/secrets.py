@@ -28,7 +28,7 @@ USE_KSOPS_HINT = "kustomize decrypts nothing, it must be in `secretFrom` of a ks
 
 def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each encrypted Secret that would not reach the cluster decrypted."""
-    yield from _check_unlisted(tree)
+    yield from _check_raw_objects(tree)
 
     gitops_folders = set()
     for applier in tree.appliers:
@@ -43,21 +43,21 @@ def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
         yield from _check_secret_generators(tree, applier, skipped_folders)
 
 
-def _check_unlisted(tree: Tree) -> Iterator[VerifyFinding]:
+def _check_raw_objects(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
     appliers_by_file = _appliers_by_file(tree)
-    used_generators = set()
+    used_generator_places = set()
     decrypted_files: set[str] = set()
     for applier in tree.appliers:
         for generator in applier.ksops_generators:
-            used_generators.add(generator.root.place)
+            used_generator_places.add(generator.root.place)
             decrypted_files.update(path for _, path in encrypted_files(generator))
 
     checked_appliers = set(tree.checked_appliers)
     for item in tree.raw_objects:
         if item.kind == "Secret" and item.root.at("sops") and item.file_path not in decrypted_files:
             yield from _check_encrypted_secret(checked_appliers, item, appliers_by_file.get(item.file_path, []))
-        if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generators:
+        if (item.kind, item.group) == KSOPS_KIND and item.root.place not in used_generator_places:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield make_error("secret-build", item, item.root.place, text)
 
@@ -90,8 +90,13 @@ def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[
             if (text := tree.document_cache.read_text(file)) and is_encrypted(text):
                 remedy = USE_SOPS_HINT if applier.flux_manifest else USE_KSOPS_HINT
                 message = f"{node.value} is included without being decrypted: {remedy}"
-                report = make_error if applier.manifest else make_warning  # an external Flux may apply it
-                yield report("secret-build", f"secretGenerator {entry.text('name')}", node.place, message)
+                # The repository does not show what applies a plain folder. It may be Flux, with decryption.
+                make_finding = make_error if applier.manifest else make_warning
+                yield make_finding("secret-build", f"secretGenerator {entry.text('name')}", node.place, message)
+
+
+def _uses_flux(applier: Applier) -> bool:
+    return applier.flux_manifest is not None or applier.has_external_flux
 
 
 def _has_sops_decryption(flux_object: Object) -> bool:
@@ -101,7 +106,11 @@ def _has_sops_decryption(flux_object: Object) -> bool:
 def _check_encrypted_secret(
     checked_appliers: set[Applier], secret: Object, appliers: list[Applier]
 ) -> Iterator[VerifyFinding]:
-    """Yield errors for an encrypted Secret that is in no build, or that would be applied without being decrypted."""
+    """Yield errors for an encrypted Secret that is in no build, or that would be applied without being decrypted.
+
+    `appliers` are those that include its file. The rules run twice, for the deployed manifests and for the others, and
+    `checked_appliers` are those of the current pass.
+    """
     # If Argo CD or Flux applies the file, a plain folder that also contains it is irrelevant.
     gitops_appliers = [applier for applier in appliers if applier.manifest]
     candidates = gitops_appliers or appliers
@@ -110,11 +119,12 @@ def _check_encrypted_secret(
     if not appliers and checked_appliers:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
         yield make_error("secret-build", secret, secret.place("sops"), text)
-    elif any(applier.flux_manifest is None and not applier.has_external_flux for applier in relevant_appliers):
+    elif not all(_uses_flux(applier) for applier in relevant_appliers):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
         yield make_error("secret-build", secret, secret.place("sops"), text)
 
-    for flux_object in (applier.flux_manifest for applier in relevant_appliers):
+    for applier in relevant_appliers:
+        flux_object = applier.flux_manifest
         if flux_object is not None and not _has_sops_decryption(flux_object):
             text = f"applies {secret} still encrypted, must have decryption.provider: sops"
             yield make_error("secret-build", flux_object, flux_object.place("spec", "decryption"), text)

@@ -82,6 +82,7 @@ class SuccessorReader:
 
         skip_annotation = pool.root.text("metadata", "annotations", SKIP_CHECKS)
         skipped = parse_skipped_checks(pool.plain_data) if skip_annotation else ()
+        # An empty pool has no machine that would join.
         control_plane = None if pool.is_scaled_to_zero else self._find_control_plane(applier, pool)
         return replace(successor, skipped_preflight_checks=skipped, control_plane=control_plane)
 
@@ -112,29 +113,34 @@ class SuccessorReader:
         if id(manifest) in self._used_manifest_ids:
             return
 
-        no_version = YamlNode("", manifest.root.place)
+        yield from self._unused_config_successors(manifest)
+        if manifest.group == SIDERO_GROUP and manifest.kind in ("ServerClass", "Server"):
+            yield self._unused_sidero_successor(manifest)
+
+    def _unused_config_successors(self, manifest: Object) -> Iterator[Successor]:
         for spec in find_talos_configs(manifest):
             part = self._make_part(manifest, spec)
             yield Successor(
                 part,
                 is_control_plane=manifest.group != BOOTSTRAP_GROUP,
-                version=no_version,
+                version=_unknown_version(manifest),
                 bootstrap_kind="TalosConfig",
                 bootstrap=part,
                 capabilities=self.capabilities,
             )
-        if manifest.group == SIDERO_GROUP and manifest.kind in ("ServerClass", "Server"):
-            part = self._make_part(manifest, _node_at(manifest, "spec"))
-            is_server = manifest.kind == "Server"
-            yield Successor(
-                part,
-                is_control_plane=False,
-                version=no_version,
-                bootstrap_kind="TalosConfig",
-                candidate_servers=(part,) if is_server else None,
-                server_class=None if is_server else part,
-                capabilities=self.capabilities,
-            )
+
+    def _unused_sidero_successor(self, manifest: Object) -> Successor:
+        part = self._make_part(manifest, _node_at(manifest, "spec"))
+        is_server = manifest.kind == "Server"
+        return Successor(
+            part,
+            is_control_plane=False,
+            version=_unknown_version(manifest),
+            bootstrap_kind="TalosConfig",
+            candidate_servers=(part,) if is_server else None,
+            server_class=None if is_server else part,
+            capabilities=self.capabilities,
+        )
 
     def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
         """Yield a successor for the control plane and for each worker class of a ClusterClass-based Cluster."""
@@ -146,14 +152,14 @@ class SuccessorReader:
         is_certain = not any(topology.explain_unverified(self.tree, applier, cluster))
         version_path = (*topology.TOPOLOGY_PATH, "version")
 
-        for pool_class, roles in _list_template_roles(cluster):
-            keys = [(pool_class, role) for role in roles]
+        for worker_class, roles in _list_template_roles(cluster):
+            keys = [(worker_class, role) for role in roles]
             references = [templates[key] for key in keys if key in templates]
-            is_control_plane = pool_class == NO_WORKER_CLASS
+            is_control_plane = worker_class == NO_WORKER_CLASS
             successor = self._make_successor(
                 applier, cluster, version_path, references, is_control_plane=is_control_plane, is_certain=is_certain
             )
-            if not is_certain:
+            if not is_certain:  # the template in git may not be the one that the machine gets
                 successor = replace(successor, infrastructure=None)
             yield successor
 
@@ -179,7 +185,7 @@ class SuccessorReader:
         environments = {}
         if server_class or servers:
             environments = self._read_environments(applier)
-        kubeadm_version = kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else ""
+        provider_release = kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else ""
 
         return Successor(
             pool_part,
@@ -193,7 +199,7 @@ class SuccessorReader:
             candidate_servers=tuple(servers) or None,
             environments=environments,
             provider_talos_version=talos_inputs.find_provider_talos_version(self.tree, applier),
-            kubeadm_provider_version=kubeadm_version,
+            kubeadm_provider_version=provider_release,
             cluster_network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
             capabilities=self.capabilities,
         )
@@ -245,6 +251,7 @@ class SuccessorReader:
         return environments
 
     def _find_server_class(self, applier: Applier, template: ConfigObject | None) -> ConfigObject | None:
+        """Return the template's Sidero ServerClass. It is ignored if the template names one Server in `serverRef`."""
         name = ""
         if template and not template.spec.at("serverRef"):
             name = template.spec.text("serverClassRef", "name")
@@ -257,10 +264,10 @@ class SuccessorReader:
         return self._make_part(server_class, _node_at(server_class, "spec"))
 
     def _find_cluster(self, applier: Applier, manifest: Object) -> Object | None:
-        def is_match(other: Object) -> bool:
+        def is_cluster_in_namespace(other: Object) -> bool:
             return other.is_kind(CLUSTER) and may_be_same_namespace(other.namespace, manifest.namespace)
 
-        candidates = self.tree.resolve_reference(applier, self.cluster_name(applier, manifest), is_match)
+        candidates = self.tree.resolve_reference(applier, self.cluster_name(applier, manifest), is_cluster_in_namespace)
         return next((cluster for _, cluster in candidates), None)
 
     def cluster_name(self, applier: Applier, manifest: Object) -> str:
@@ -289,7 +296,7 @@ class SuccessorReader:
             )
         cluster_name = declared_cluster_name(workers)
         if not candidates and cluster_name:  # fall back on the control planes' cluster label
-            candidates = self.tree.index_visible_objects(applier, _cluster_label).get(cluster_name, [])
+            candidates = self.tree.index_visible_objects(applier, _control_plane_cluster_name).get(cluster_name, [])
 
         return [
             (other_applier, manifest)
@@ -323,8 +330,12 @@ def _list_template_roles(cluster: Object) -> list[tuple[str, tuple[str, str]]]:
     return list(dict.fromkeys(classes))
 
 
-def _cluster_label(manifest: Object) -> str:
+def _control_plane_cluster_name(manifest: Object) -> str:
     return declared_cluster_name(manifest) if manifest.control_plane_adapter else ""
+
+
+def _unknown_version(manifest: Object) -> YamlNode:
+    return YamlNode("", manifest.root.place)
 
 
 def _node_at(manifest: Object, *path: str) -> YamlNode:

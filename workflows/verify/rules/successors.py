@@ -28,30 +28,33 @@ TALOSCTL_BUDGET_SECONDS = 120
 
 def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
+    # The version step rules need the previous version, which a single commit does not show.
     selected_rules = [rule for rule in RULES if rule not in VERSION_STEP_RULES]
-    results: list[VerifyFinding] = []
-    with _open_tools(tree) as capabilities:
+    findings: list[VerifyFinding] = []
+    with _open_capabilities(tree) as capabilities:
         reader = SuccessorReader(tree, capabilities)
-        pools = []
+        successors_by_manifest = []
         all_successors: list[Successor] = []
         for applier, manifest in tree.checked_objects:
             successors = list(reader.successors(applier, manifest))
-            pools.append((applier, manifest, successors))
+            successors_by_manifest.append((applier, manifest, successors))
             all_successors += successors
 
         evaluator = Evaluator(reader, find_usable_servers(reader, all_successors))
-        for applier, manifest, successors in pools:
-            results += evaluator.evaluate(applier, manifest, successors, selected_rules)
+        for applier, manifest, successors in successors_by_manifest:
+            findings += evaluator.evaluate(applier, manifest, successors, selected_rules)
+
+        # Having read every pool, the reader now knows which templates and Servers none of them uses.
         for applier, manifest in tree.checked_objects:
-            results += evaluator.evaluate(applier, manifest, reader.unused_successors(manifest), selected_rules)
-    return iter(dict.fromkeys(results))  # pools share templates
+            findings += evaluator.evaluate(applier, manifest, reader.unused_successors(manifest), selected_rules)
+    return iter(dict.fromkeys(findings))  # drop duplicates, which arise when pools share a template
 
 
 @contextmanager
-def _open_tools(tree: Tree) -> Iterator[Capabilities]:
+def _open_capabilities(tree: Tree) -> Iterator[Capabilities]:
     """Provide the rules with a YAML parser and, if it is installed, with talosctl."""
 
-    def documents(text: YamlNode) -> list[YamlNode]:
+    def parse_patch(text: YamlNode) -> list[YamlNode]:
         parsed, parse_error = tree.document_cache.try_parse_inline(text)
         if parse_error:
             raise InvalidPatchYaml(parse_error.message, parse_error.place)
@@ -62,18 +65,20 @@ def _open_tools(tree: Tree) -> Iterator[Capabilities]:
         with suppress(talosctl.TalosctlUnavailable):
             session = stack.enter_context(talosctl.talosctl_session())
             get_talosctl = _with_deadline(session)
-        yield Capabilities(documents, get_talosctl=get_talosctl, may_have_placeholders=True, cache=tree.talosctl_cache)
+        yield Capabilities(
+            parse_patch, get_talosctl=get_talosctl, may_have_placeholders=True, cache=tree.talosctl_cache
+        )
 
 
-def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
+def _with_deadline(session: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
     """Return a function that provides talosctl, and raises TalosctlUnavailable once the time budget is spent."""
     deadline = time.monotonic() + TALOSCTL_BUDGET_SECONDS
 
-    def get() -> talosctl.Talosctl:
+    def get_talosctl() -> talosctl.Talosctl:
         if time.monotonic() > deadline:
             raise talosctl.TalosctlUnavailable(
                 f"talosctl has had its {TALOSCTL_BUDGET_SECONDS} seconds; verify a smaller folder"
             )
-        return program
+        return session
 
-    return get
+    return get_talosctl

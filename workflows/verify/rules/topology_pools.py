@@ -5,6 +5,8 @@ the usual rules can check them, this module builds stand-ins. For example, the p
 MachineDeployment `lab-gpu` with replicas and a strategy. Every value keeps the `place` where a user would correct it.
 
 The Cluster's settings override the class's, as in computeMachineDeployment of Cluster API's topology controller.
+
+A strategy of None is unknown. One that is known to be absent is an `_unset_field`, and gets the default.
 """
 
 from collections.abc import Iterator
@@ -14,10 +16,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.paths import deployment_strategy_path
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import CONTROL_PLANE_TEMPLATES, Object
-from workflows.verify.rules.references import (
-    NO_WORKER_CLASS,
-    class_template_refs,
-)
+from workflows.verify.rules.references import NO_WORKER_CLASS, class_template_refs
 from workflows.verify.rules.topology import (
     TOPOLOGY_PATH,
     find_cluster_class,
@@ -44,28 +43,28 @@ def derive_machine_deployments(tree: Tree, applier: Applier, cluster: Object) ->
 
 def _worker_strategy(cluster: Object, cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
     """Return a pool's rollout strategy from the Cluster, else from the ClusterClass, else the default."""
-    class_settings = find_pool_class(cluster_class, pool)
-    own_strategy = _strategy(pool, cluster.version)
+    pool_class = find_pool_class(cluster_class, pool)
+    own_strategy = _declared_strategy(pool, cluster.version)
     if own_strategy is not None:
         return own_strategy
     if pool.entries("rollout"):  # this block replaces the whole `rollout` of the class
         return _unset_field(pool.value["rollout"].place)
-    if cluster_class and class_settings:
-        return _strategy(class_settings, cluster_class.version) or _unset_field(pool.place)
+    if cluster_class and pool_class:
+        return _declared_strategy(pool_class, cluster_class.version) or _unset_field(pool.place)
     return None
 
 
-def _strategy(pool: YamlNode, version: str) -> YamlNode | None:
-    path_in_spec = deployment_strategy_path(version)[1:]
+def _declared_strategy(pool: YamlNode, api_version: str) -> YamlNode | None:
+    path_in_spec = _within_spec(deployment_strategy_path(api_version))
     return pool.at(*path_in_spec)
 
 
 def make_machine_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
     """Return the MachineDeployment that Cluster API creates for a topology pool."""
-    path_in_spec = deployment_strategy_path(cluster.version)[1:]
-    content = _nest_under(path_in_spec, strategy)
+    path_in_spec = _within_spec(deployment_strategy_path(cluster.version))
+    strategy_field = _nest_under(path_in_spec, strategy)
     replicas = pool.at("replicas") or _unset_field(pool.place)
-    spec = YamlNode({"replicas": replicas, **content.value}, replicas.place)
+    spec = YamlNode({"replicas": replicas, **strategy_field.value}, replicas.place)
     return make_derived_object(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
 
@@ -83,18 +82,17 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
     template = find_referenced_object(tree, applier, reference)
     adapter = registry.adapter_for_version(kind, template.version) if template else None
     if adapter is None:
-        adapter = registry.adapters_for_kind(kind)[0]  # the preferred one
+        adapter = registry.adapters_for_kind(kind)[0]  # assume the kind's preferred API version
 
     strategy = _template_strategy(template, cluster_class, adapter.strategy_path)
     if strategy is None:
         strategy = to_node(NO_SURGE, replicas.place)
 
-    # The adapter's paths start with "spec", and only the content of the spec is built here.
-    replicas_field = _nest_under(adapter.replicas_path[1:], replicas)
-    strategy_field = _nest_under(adapter.strategy_path[1:], strategy)
+    replicas_field = _nest_under(_within_spec(adapter.replicas_path), replicas)
+    strategy_field = _nest_under(_within_spec(adapter.strategy_path), strategy)
     content = replicas_field.value | strategy_field.value
-    version = f"{adapter.kind.group}/{adapter.version}"
-    yield make_derived_object(cluster, adapter.kind, "control-plane", version, YamlNode(content, replicas.place))
+    api_version = f"{adapter.kind.group}/{adapter.version}"
+    yield make_derived_object(cluster, adapter.kind, "control-plane", api_version, YamlNode(content, replicas.place))
 
 
 def _template_strategy(template: Object | None, cluster_class: Object, path: tuple[str, ...]) -> YamlNode | None:
@@ -114,7 +112,13 @@ def _unset_field(place: SourceLocation) -> YamlNode:
     return YamlNode(None, place)
 
 
+def _within_spec(path: tuple[str, ...]) -> tuple[str, ...]:
+    """Drop the leading "spec" from a field's path."""
+    return path[1:]
+
+
 def _nest_under(path: tuple[str, ...], content: YamlNode) -> YamlNode:
+    """Wrap the content in mappings: the path ("a", "b") gives `{a: {b: content}}`."""
     for key in reversed(path):
         content = YamlNode({key: content}, content.place)
     return content

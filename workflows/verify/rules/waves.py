@@ -24,15 +24,15 @@ def check_apply_order(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each invalid sync wave, and for each pair of objects that may be applied out of order."""
     yield from _check_wave_syntax(tree)
 
-    for first, second in find_apply_order_pairs(tree):
-        first_applier, earlier = first
-        second_applier, later = second
-        if first_applier.flux_manifest and second_applier.flux_manifest:
-            yield from _check_flux_order(tree, first, second)
-        elif first_applier is second_applier:
+    for applied_earlier, applied_later in find_apply_order_pairs(tree):
+        earlier_applier, earlier = applied_earlier
+        later_applier, later = applied_later
+        if earlier_applier.flux_manifest and later_applier.flux_manifest:
+            yield from _check_flux_order(tree, applied_earlier, applied_later)
+        elif earlier_applier is later_applier:
             yield from _check_wave_order(earlier, later)
         else:
-            yield _report_separate_appliers(first, second)
+            yield _report_separate_appliers(applied_earlier, applied_later)
 
 
 def _check_wave_syntax(tree: Tree) -> Iterator[VerifyFinding]:
@@ -58,8 +58,12 @@ def _check_wave_order(earlier: Object, later: Object) -> Iterator[VerifyFinding]
     if earlier.annotation_node(SYNC_WAVE) is not None:
         text = f"sync wave is {later_wave}, must be later than {earlier_wave}, the wave of {earlier}: {reason}"
         yield make_error("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
-        return
+    else:
+        yield _report_missing_wave(earlier, later, later_wave, reason)
 
+
+def _report_missing_wave(earlier: Object, later: Object, later_wave: int, reason: str) -> VerifyFinding:
+    """Return the error for an object that needs a sync wave to precede `later`, and suggest one."""
     # A MachineDeployment without a wave has to move from 0 to -1 to precede the control plane. Its template needs -2.
     later_must_move = not later.is_control_plane and later.annotation_node(SYNC_WAVE) is None
     suggested_wave = later_wave - 2 if later_must_move else later_wave - 1
@@ -67,36 +71,39 @@ def _check_wave_order(earlier: Object, later: Object) -> Iterator[VerifyFinding]
         f"has no sync wave, which means 0, must be earlier than {later_wave}, the wave of {later}: {reason}; "
         f'for Argo CD, add the annotation {SYNC_WAVE}: "{suggested_wave}" or lower'
     )
-    yield make_error("waves", earlier, earlier.place("metadata", "annotations"), text)
+    return make_error("waves", earlier, earlier.place("metadata", "annotations"), text)
 
 
-def _check_flux_order(tree: Tree, first: AppliedObject, second: AppliedObject) -> Iterator[VerifyFinding]:
-    """Check that the Kustomization of `second` depends on that of `first`, and not the other way round."""
-    first_applier, earlier = first
-    second_applier, later = second
-    if first_applier is second_applier:
-        return
+def _check_flux_order(
+    tree: Tree, applied_earlier: AppliedObject, applied_later: AppliedObject
+) -> Iterator[VerifyFinding]:
+    """Check that the Kustomization of `applied_later` depends on that of `applied_earlier`, and not the reverse."""
+    earlier_applier, earlier = applied_earlier
+    later_applier, later = applied_later
+    if earlier_applier is later_applier:
+        return  # one Kustomization applies both at once
 
-    first_manifest = first_applier.manifest
-    second_manifest = second_applier.manifest
-    assert first_manifest is not None
-    assert second_manifest is not None
+    earlier_flux = earlier_applier.manifest
+    later_flux = later_applier.manifest
+    # The caller has checked that both appliers are Flux objects.
+    assert earlier_flux is not None
+    assert later_flux is not None
     reason = _explain_order(later)
 
-    if waits_for(tree, first_applier, second_applier):
-        text = f"waits for {second_manifest.name}, must not: that applies {later}, and {reason}"
-        yield make_error("waves", first_manifest, first_manifest.place("spec", "dependsOn"), text)
-    if not waits_for(tree, second_applier, first_applier):
-        text = f"applies {later}, must have {first_manifest.name} in dependsOn, which applies {earlier}: {reason}"
-        yield make_error("waves", second_manifest, second_manifest.place("spec", "dependsOn"), text)
+    if waits_for(tree, earlier_applier, later_applier):
+        text = f"waits for {later_flux.name}, must not: that applies {later}, and {reason}"
+        yield make_error("waves", earlier_flux, earlier_flux.place("spec", "dependsOn"), text)
+    if not waits_for(tree, later_applier, earlier_applier):
+        text = f"applies {later}, must have {earlier_flux.name} in dependsOn, which applies {earlier}: {reason}"
+        yield make_error("waves", later_flux, later_flux.place("spec", "dependsOn"), text)
 
 
-def _report_separate_appliers(first: AppliedObject, second: AppliedObject) -> VerifyFinding:
+def _report_separate_appliers(applied_earlier: AppliedObject, applied_later: AppliedObject) -> VerifyFinding:
     """Return the warning for two objects in different Applications or folders, which sync waves cannot order."""
-    first_applier, earlier = first
-    second_applier, later = second
+    earlier_applier, earlier = applied_earlier
+    later_applier, later = applied_later
     text = (
-        f"is applied by {_describe_applier(second_applier)}, and {earlier} by {_describe_applier(first_applier)}, "
+        f"is applied by {_describe_applier(later_applier)}, and {earlier} by {_describe_applier(earlier_applier)}, "
         f"should be the same: sync waves order nothing between two, and {_explain_order(later)}"
     )
     return make_warning("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
