@@ -75,8 +75,8 @@ def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[
     if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
         return
 
-    secrets = make_secret_reader(management, preview.situation.run_namespace)
-    workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
+    secret_reader = make_secret_reader(management, preview.situation.run_namespace)
+    workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secret_reader)
     workloads = read_control_plane_workloads(management, workload_cluster, manages_itself=bool(preview.is_self_managed))
     if workloads.warning_message:
         yield Insight(
@@ -100,6 +100,7 @@ def read_control_plane_workloads(
 
 
 def _read_workloads(client: Client) -> ControlPlaneWorkloads:
+    # The last argument of `client.list` converts each object. `dict` keeps it as it is.
     nodes = client.list(NODE, _ALL_NAMESPACES, CONTROL_PLANE_ROLE, dict)
     if not nodes:
         return ControlPlaneWorkloads(read_error=f"no Node has the label {CONTROL_PLANE_ROLE}")
@@ -107,15 +108,15 @@ def _read_workloads(client: Client) -> ControlPlaneWorkloads:
     applications: list[_Application] = []
     for node in nodes:
         node_name = get_str(node, "metadata", "name")
-        pods = POD.where("spec.nodeName", node_name)
-        read_application = partial(_application_on, node_name)
-        for application in client.list(pods, _ALL_NAMESPACES, _ANY_LABELS, read_application):
+        pods_on_node = POD.where("spec.nodeName", node_name)
+        read_application = partial(_application_needing_drain, node_name)
+        for application in client.list(pods_on_node, _ALL_NAMESPACES, _ANY_LABELS, read_application):
             if application is not None:
                 applications.append(application)
 
-    names = dict.fromkeys(application.name for application in sorted(applications))
+    unique_names = dict.fromkeys(application.name for application in sorted(applications))
     is_schedulable = any(_accepts_applications(node) for node in nodes)
-    return ControlPlaneWorkloads(workload_names=tuple(names), is_schedulable=is_schedulable)
+    return ControlPlaneWorkloads(workload_names=tuple(unique_names), is_schedulable=is_schedulable)
 
 
 def _accepts_applications(node: Object) -> bool:
@@ -123,13 +124,13 @@ def _accepts_applications(node: Object) -> bool:
     return all(get_str(taint, "effect") == "PreferNoSchedule" for taint in get_list(node, "spec", "taints"))
 
 
-def _application_on(node_name: str, pod: Object) -> _Application | None:
+def _application_needing_drain(node_name: str, pod: Object) -> _Application | None:
     """Return the pod's application, if the pod runs on this Node and would gain from a drain."""
     if get_str(pod, "spec", "nodeName") != node_name:
         return None
     if get_str(pod, "status", "phase") in ("Succeeded", "Failed"):
         return None
-    kind, name = _owner_of(pod)
+    kind, name = _owner_kind_and_name(pod)
     if kind in _IGNORED_OWNERS:
         return None
     if get_annotation(pod, "kubernetes.io/config.mirror"):  # a static pod
@@ -144,7 +145,7 @@ def _application_on(node_name: str, pod: Object) -> _Application | None:
     return _Application(is_stateless, f"{kind} {namespace}/{name}")
 
 
-def _owner_of(pod: Object) -> tuple[str, str]:
+def _owner_kind_and_name(pod: Object) -> tuple[str, str]:
     """Return the kind and name by which the user knows the pod's workload."""
     owner = get_controller_ref(pod)
     if owner is None:

@@ -4,12 +4,12 @@ A difference is an object that the range changes, and a doubt is a change whose 
 `model`). One difference can lead to more: an edited ConfigMap may supply a variable to a MachineDeployment, which may
 then differ too. A file is reported as unread if such a chain ends in a doubt.
 
-A file's account is its status with the reason, as `plan --files` prints it. A blind spot is a changed field of an
-applier that `plan` does not evaluate, so that any of the applier's objects may differ.
+An applier is an Argo CD Application, a Flux object or a folder that applies objects. A blind spot is a reason why its
+objects may differ in more than their manifests show, such as an edited field that `plan` does not evaluate.
 
 `ChangeTracer` works in four stages:
 
-1. `trace_changes` gives each file a default account, and finds the objects that differ between the two commits.
+1. `trace_changes` gives each file a default classification, and finds the objects that differ.
 2. `_trace_difference` examines each such object according to its `Role`, and may find further differences. This tool's
    own objects (`Role.ORCHESTRATOR`) are skipped, because they can delay a replacement but not cause one.
 3. `_record_doubt` keeps or dismisses each doubt as it arises.
@@ -57,6 +57,8 @@ AccountingEntry = FileClassification | ObjectDiff | Doubt | VerifyFinding
 
 
 class _DifferenceKey(NamedTuple):
+    """Identifies a difference by `id()`, because several appliers can build objects of the same kind and name."""
+
     applier_id: int
     object_id: int
     blind_spot: BlindSpot | None
@@ -68,9 +70,9 @@ class ChangeTracer:
     Call `trace_changes` first, and then `classify_files` for the result.
     """
 
-    def __init__(self, commits: GitRange, machines: MachineChanges) -> None:
-        self.git_range = commits
-        self.machine_changes = machines
+    def __init__(self, git_range: GitRange, machine_changes: MachineChanges) -> None:
+        self.git_range = git_range
+        self.machine_changes = machine_changes
 
         self.differences: list[ObjectDiff] = []
         self.doubts: list[Doubt] = []
@@ -82,13 +84,13 @@ class ChangeTracer:
         """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
 
         self._unrelated_doubts: list[Doubt] = []
-        self._default_accounts: dict[str, FileClassification] = {}
-        """The account of each file that has been followed, unless a difference or a doubt says more."""
+        self._default_classifications: dict[str, FileClassification] = {}
+        """The classification of each file that has been followed, unless a difference or a doubt says more."""
         self._visited_differences: set[_DifferenceKey] = set()
 
-        self._consumer_tracers = [ConsumerTracer(tree) for tree in commits.trees]
-        self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in commits.trees}
-        self._appliers_by_manifest = _index_appliers_by_manifest(commits)
+        self._consumer_tracers = [ConsumerTracer(tree) for tree in git_range.trees]
+        self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in git_range.trees}
+        self._appliers_by_manifest = _index_appliers_by_manifest(git_range)
 
     def trace_changes(self) -> None:
         """Trace every changed file, and add the doubts that come from comparing pools and ClusterClasses."""
@@ -113,9 +115,9 @@ class ChangeTracer:
         self._record_doubt(replace(doubt, changed_files=files))
 
     def _trace_appliers(self) -> Iterator[AccountingEntry]:
-        """Yield the default accounts, the doubts and the differences of the appliers that have changed."""
+        """Yield the default classifications, the doubts and the differences of the appliers that have changed."""
         applier_changes = find_applier_changes(self.git_range)
-        blind_appliers: dict[ApplierChange, BlindSpot] = {}
+        blind_spots_by_change: dict[ApplierChange, BlindSpot] = {}
         for change in applier_changes:
             if not (change.changed_files or change.has_own_manifest_changed):
                 continue
@@ -126,26 +128,27 @@ class ChangeTracer:
                 )
             uncertainty = appliers.assess_applier(self.git_range, change)
             if isinstance(uncertainty, BlindSpot):
-                blind_appliers[change] = uncertainty
+                blind_spots_by_change[change] = uncertainty
             elif uncertainty:
                 yield uncertainty
 
-        yield from find_differences(self.git_range, applier_changes, blind_appliers)
+        yield from find_differences(self.git_range, applier_changes, blind_spots_by_change)
 
     def _trace_remaining_files(self) -> Iterator[AccountingEntry]:
         """Yield the entries of the files that have no status yet, and a doubt for any other that does not parse."""
-        commits = self.git_range
-        programs = cache(partial(find_deploy_scripts, commits))  # it reads every script, and most ranges change none
-        new_problems = commits.after.document_cache.findings_by_path
-        old_problems = commits.before.document_cache.findings_by_path
-        for path in commits.changed_files:
-            problems = new_problems.get(path) or old_problems.get(path)
-            if path not in self._default_accounts:
-                yield from classify_loose_file(commits, path, programs)
-            elif problems:
+        git_range = self.git_range
+        # The search is deferred because it reads every script, and most ranges change none.
+        get_deploy_scripts = cache(partial(find_deploy_scripts, git_range))
+        new_parse_errors = git_range.after.document_cache.findings_by_path
+        old_parse_errors = git_range.before.document_cache.findings_by_path
+        for path in git_range.changed_files:
+            parse_errors = new_parse_errors.get(path) or old_parse_errors.get(path)
+            if path not in self._default_classifications:
+                yield from classify_loose_file(git_range, path, get_deploy_scripts)
+            elif parse_errors:
                 yield Doubt(
                     subject_name=path,
-                    location=problems[0].place,
+                    location=parse_errors[0].place,
                     message="cannot be parsed",
                     changed_files=frozenset([path]),
                 )
@@ -157,7 +160,7 @@ class ChangeTracer:
             while queue:
                 entry = queue.popleft()
                 if isinstance(entry, FileClassification):
-                    self._default_accounts.setdefault(entry.path, entry)
+                    self._default_classifications.setdefault(entry.path, entry)
                 elif isinstance(entry, VerifyFinding):
                     self.findings.append(entry)
                 elif isinstance(entry, Doubt):
@@ -177,8 +180,8 @@ class ChangeTracer:
     def _trace_difference(self, difference: ObjectDiff) -> Iterator[Doubt | ObjectDiff]:
         """Yield the doubts and the further differences that follow from one changed object."""
         role = classify_resource(difference.latest_object)
-        charts = self._chart_classifiers[id(self.git_range.after)]
-        if all(map(charts.is_harmless_add_on, difference.object_versions)):
+        chart_classifier = self._chart_classifiers[id(self.git_range.after)]
+        if all(chart_classifier.is_harmless_add_on(version) for version in difference.object_versions):
             chart_files = self.files_by_application_chart.setdefault(str(difference.latest_object), set())
             chart_files.update(difference.changed_files)
         elif role is Role.MACHINE:
@@ -191,9 +194,9 @@ class ChangeTracer:
         elif role is Role.UNKNOWN:
             yield doubt_from_diff(difference, f"{difference.change_description}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
-            yield from self._indirect_effects(difference)
+            yield from self._trace_indirect_effects(difference)
 
-    def _indirect_effects(self, difference: ObjectDiff) -> Iterator[Doubt | ObjectDiff]:
+    def _trace_indirect_effects(self, difference: ObjectDiff) -> Iterator[Doubt | ObjectDiff]:
         """Follow an object that is no machine itself: a source, data, or a part of an application."""
         versions = zip(self._consumer_tracers, (difference.after, difference.before), strict=True)
         existing_versions = [(tracer, version) for tracer, version in versions if version]
@@ -242,10 +245,11 @@ class ChangeTracer:
         If a changed ConfigMap supplies values to a HelmRelease, for example, these are the files of the HelmRelease.
         """
         paths: set[str] = set()
-        queue = list(doubt.unrendered_appliers)
+        queue = deque(doubt.unrendered_appliers)
         visited = set()
-        for tree, applier in queue:  # grows by the appliers that these apply, which can form a cycle
-            if applier not in visited:
+        while queue:
+            tree, applier = queue.popleft()
+            if applier not in visited:  # appliers can apply each other in a cycle
                 visited.add(applier)
                 paths.update(unrendered_paths(tree, applier, doubt.changed_files))
                 for manifest in applier.objects:
@@ -260,19 +264,19 @@ class ChangeTracer:
 
     def classify_files(self) -> list[FileClassification]:
         """Return the status of each changed file. A doubt overrides every other status of its files."""
-        by_path = dict(self._default_accounts)
-        for account in (
+        by_path = dict(self._default_classifications)
+        for classification in (
             *classify_by_differences(self.differences),
-            *self._accounts_from_dismissed_doubts(),
+            *self._classify_by_dismissed_doubts(),
             *classify_by_doubts(self.doubts, self.git_range),
         ):
-            by_path[account.path] = account
+            by_path[classification.path] = classification
 
         # The result names each file as git does, relative to the repository's root.
         changed_files = sorted(self.git_range.changed_files.items())
         return [by_path[path]._replace(path=git_name) for path, git_name in changed_files]
 
-    def _accounts_from_dismissed_doubts(self) -> Iterator[FileClassification]:
+    def _classify_by_dismissed_doubts(self) -> Iterator[FileClassification]:
         """Mark the files of dismissed doubts as unrelated."""
         # A file that also changes an applied Cluster API object is not unrelated.
         machine_files: set[str] = set()
@@ -292,10 +296,10 @@ class ChangeTracer:
                 yield FileClassification(path, FileStatus.UNRELATED, reason)
 
 
-def _index_appliers_by_manifest(commits: GitRange) -> dict[SourceLocation, list[TreeApplier]]:
+def _index_appliers_by_manifest(git_range: GitRange) -> dict[SourceLocation, list[TreeApplier]]:
     """Return the appliers by the place of their manifest. An ApplicationSet has several."""
     by_place: dict[SourceLocation, list[TreeApplier]] = {}
-    for tree in commits.trees:
+    for tree in git_range.trees:
         for applier in tree.appliers:
             if applier.manifest:
                 by_place.setdefault(applier.manifest.root.place, []).append((tree, applier))

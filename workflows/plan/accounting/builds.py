@@ -34,7 +34,7 @@ class _BuildFailure(NamedTuple):
         return self.only_file is None or built_object.file_path == self.only_file
 
 
-def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
+def find_blind_spots(git_range: GitRange, change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
     """Yield each object of the applier that may change although its built manifest does not, with the reason.
 
     The objects of both commits are included, and an object is yielded once for each reason.
@@ -43,12 +43,12 @@ def find_blind_spots(commits: GitRange, change: ApplierChange) -> Iterator[tuple
         return
 
     for tree, applier in change.applier_versions:
-        for failure in _build_failures(commits, change, tree, applier):
+        for failure in _build_failures(git_range, change, tree, applier):
             for applied_object in _objects_hidden_by(failure, change):
                 yield applied_object, failure.blind_spot
 
         for find_objects in (find_rewritten_objects, find_generated_objects, _ambiguous_objects):
-            for built_object, blind_spot in find_objects(commits, change, tree, applier):
+            for built_object, blind_spot in find_objects(git_range, change, tree, applier):
                 yield (applier, built_object), blind_spot
 
     yield from find_variable_blind_spots(change)
@@ -62,55 +62,63 @@ def _objects_hidden_by(failure: _BuildFailure, change: ApplierChange) -> Iterato
                 yield applier, built_object
 
 
-def _build_failures(commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier) -> Iterator[_BuildFailure]:
+def _build_failures(
+    git_range: GitRange, change: ApplierChange, tree: Tree, applier: Applier
+) -> Iterator[_BuildFailure]:
     """Yield the reasons why the applier's build fails in one commit.
 
     A build that fails applies nothing, so its fix also applies every change since it broke.
     """
-    files = change.changed_files | change.changed_upstream_files
-    is_plain_folder = applier.display_name.startswith("folder ")  # its files are not known to be applied together
+    # The cause is a file that the applier reads, or an upstream file, which defines the applier or its variables.
+    causing_files = change.changed_files | change.changed_upstream_files
+
+    # An unparsable file fails the whole build. The exception is a folder without an Argo CD or Flux object: its files
+    # are not known to be applied together, so each changed file fails alone.
+    is_plain_folder = applier.display_name.startswith("folder ")
     relevant_files = change.changed_files if is_plain_folder else applier.file_paths
-    for path in sorted(tree.document_cache.findings_by_path.keys() & relevant_files):
+    parse_errors_by_path = tree.document_cache.findings_by_path
+    for path in sorted(parse_errors_by_path.keys() & relevant_files):
         only_file = path if is_plain_folder else None
-        parse_error = tree.document_cache.findings_by_path[path][0]
+        parse_error = parse_errors_by_path[path][0]
         blind_spot = BlindSpot(
-            subject_name=path, location=parse_error.place, message="cannot be parsed", changed_files=files
+            subject_name=path, location=parse_error.place, message="cannot be parsed", changed_files=causing_files
         )
         yield _BuildFailure(blind_spot, only_file)
 
     # The rule `unread` reports a limit of this tool, which does not make the real build fail.
-    build_problems = [problem for problem in applier.findings if problem.rule != "unread"]
-    errors = [problem for problem in build_problems if problem.severity is Severity.ERROR]
+    build_findings = [finding for finding in applier.findings if finding.rule != "unread"]
+    errors = [finding for finding in build_findings if finding.severity is Severity.ERROR]
     if errors:
-        text = "does not build"
-        if tree is not commits.after:
-            text = "did not build before, so earlier changes may be pending"
+        if tree is git_range.after:
+            message = "does not build"
+        else:
+            message = "did not build before, so earlier changes may be pending"
         blind_spot = BlindSpot(
-            subject_name=applier.display_name, location=errors[0].place, message=text, changed_files=files
+            subject_name=applier.display_name, location=errors[0].place, message=message, changed_files=causing_files
         )
         yield _BuildFailure(blind_spot)
 
 
 def _ambiguous_objects(
-    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier
+    git_range: GitRange, change: ApplierChange, tree: Tree, applier: Applier
 ) -> Iterator[tuple[Object, BlindSpot]]:
     """Yield the objects that depend on changed YAML which parsers read in different ways."""
     for path in sorted(change.changed_files):
-        new_text = commits.after.document_cache.read_text(path) or ""
-        old_text = commits.before.document_cache.read_text(path) or ""
+        new_text = git_range.after.document_cache.read_text(path) or ""
+        old_text = git_range.before.document_cache.read_text(path) or ""
         ambiguity = find_ambiguous_change(new_text, old_text)
         if not ambiguity:
             continue
 
-        text = f"parsers of YAML differ on {ambiguity.description}"
+        message = f"parsers of YAML differ on {ambiguity.description}"
         blind_spot = BlindSpot(
             subject_name=path,
             location=SourceLocation(path, ambiguity.line),
-            message=text,
+            message=message,
             changed_files=frozenset([path]),
         )
         # A plain manifest affects only its own objects, whereas a patch can affect all of them.
         affects_all_objects = path not in change.changed_manifests
         for built_object in applier.objects:
-            if affects_all_objects or path in commits.filter_changed_paths([built_object.file_path]):
+            if affects_all_objects or path in git_range.filter_changed_paths([built_object.file_path]):
                 yield built_object, blind_spot

@@ -1,6 +1,7 @@
 """Read which Helm charts an applier installs, and into which namespaces, without rendering them.
 
 A chart comes from a release (a HelmRelease or an Application), or from `helmCharts` in a kustomization.
+`applier.manifest` is the object that defines the applier, such as the release. It is None for a plain folder.
 """
 
 import os
@@ -22,29 +23,30 @@ def are_only_charts_unrendered(tree: Tree, applier: Applier) -> bool:
         # Nothing applies this release, so its sources were not read and only its manifest can tell.
         return applier.manifest.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
 
-    unrendered_parts = _unrendered_parts(tree, applier)
-    if not all(part.is_chart or part.is_helm_values for part in unrendered_parts):
+    external_sources = _external_sources(tree, applier)
+    if not all(source.is_chart or source.is_helm_values for source in external_sources):
         return False
-    # Any other reason for an incomplete rendering means an ApplicationSet that could not be resolved.
-    known_reasons = [part.description for part in unrendered_parts]
-    if applier.external_source_description and applier.external_source_description not in known_reasons:
+    # A description that belongs to none of these sources stands for an ApplicationSet that could not be resolved.
+    source_descriptions = [source.description for source in external_sources]
+    if applier.external_source_description and applier.external_source_description not in source_descriptions:
         return False
 
     if _may_build_any_object(tree, applier):
         return False
 
     return (
-        any(part.is_chart for part in unrendered_parts)
+        any(source.is_chart for source in external_sources)
         or any(build.is_chart for build in applier.builds)
         or any(_kustomize_charts(tree, applier))
     )
 
 
-def _unrendered_parts(tree: Tree, applier: Applier) -> list[ExternalSource]:
+def _external_sources(tree: Tree, applier: Applier) -> list[ExternalSource]:
+    """Return the unrendered sources that the applier's manifest refers to, such as a remote chart."""
     release = applier.manifest
     if release is None:
         return []
-    return [part for part in tree.external_sources if part.referrer.root.place == release.root.place]
+    return [source for source in tree.external_sources if source.referrer.root.place == release.root.place]
 
 
 def _may_build_any_object(tree: Tree, applier: Applier) -> bool:

@@ -8,9 +8,9 @@ its pools elsewhere, and nothing in the chart's name, namespace, values or neigh
 
 1. The tree applies a pool, and nothing of this applier is unrendered except charts and their values.
 2. The applier's rendered objects are parts of ordinary applications, or data such as ConfigMaps and Secrets.
-3. It shares no namespace, folder or name with a cluster or a provider (`_is_near_machines`).
+3. It shares no namespace, folder or name with a cluster or a provider (`_shares_location_with_machines`).
 4. No name of the release or its charts has a word such as `workers` (`chart_names`).
-5. There is no hint in its own files (`_chart_texts`), or in what surrounds it (`_surrounding_texts`).
+5. There is no hint in its own files (`_own_texts`), or in what surrounds it (`_surrounding_texts`).
 
 False does not mean that the chart affects machines, only that this cannot be ruled out.
 
@@ -54,13 +54,13 @@ class ChartClassifier:
             return False
         if any(classify_resource(resource) not in (Role.APPLICATION, Role.DATA) for resource in applier.objects):
             return False
-        if self._is_near_machines(applier):
+        if self._shares_location_with_machines(applier):
             return False
         if any(MACHINE_HINTS_IN_NAME.search(name) for name in chart_names(self._tree, applier)):
             return False
 
-        texts = *self._chart_texts(applier, changed_files), *self._surrounding_texts(applier)
-        return not any(map(has_machine_hint, texts))
+        texts = *self._own_texts(applier, changed_files), *self._surrounding_texts(applier)
+        return not any(has_machine_hint(text) for text in texts)
 
     def is_harmless_add_on(self, resource: Object) -> bool:
         """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
@@ -72,7 +72,7 @@ class ChartClassifier:
         keys = "chartName", "repoURL", "namespace", "valuesTemplate"
         return not any(has_machine_hint(resource.root.text("spec", key)) for key in keys)
 
-    def _is_near_machines(self, applier: Applier) -> bool:
+    def _shares_location_with_machines(self, applier: Applier) -> bool:
         """Return whether the applier shares a namespace, a folder or its name with a cluster or a provider."""
         namespaces = target_namespaces(self._tree, applier)
 
@@ -91,7 +91,7 @@ class ChartClassifier:
                 return True
         return False
 
-    def _chart_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
+    def _own_texts(self, applier: Applier, changed_files: Paths) -> Iterator[str]:
         """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
         tree = self._tree
         inputs, text_by_path = read_applier_inputs(tree, applier)
@@ -115,8 +115,8 @@ class ChartClassifier:
         if release is None:
             return
 
-        for parent, namesake in self._tree.index_visible_objects(applier, name_of).get(release.name, ()):
-            if namesake.root.place != release.root.place:
+        for parent, candidate in self._tree.index_visible_objects(applier, name_of).get(release.name, ()):
+            if candidate.root.place != release.root.place:  # another object of the same name
                 continue
             if parent.manifest:
                 yield parent.manifest.name
@@ -124,8 +124,8 @@ class ChartClassifier:
                     yield dependency.text("name")
 
             release_folder = os.path.dirname(release.file_path) or "."
-            non_manifests = sorted(parent.file_paths - self._manifest_paths)
-            for path in paths_below(release_folder, non_manifests):
+            values_files = sorted(parent.file_paths - self._manifest_paths)
+            for path in paths_below(release_folder, values_files):
                 # A kustomize configuration in this folder may name the kind HelmRelease, which is no hint.
                 yield APPLIER_KIND_PATTERN.sub("", self._tree.document_cache.read_text(path) or "")
 
@@ -174,6 +174,7 @@ class ChartClassifier:
 
 
 def _release_text(release: Object, spec: object, referenced_objects: Iterable[object]) -> str:
+    """Flatten a release and the objects that it refers to into one string, to search it for hints."""
     text = repr([release.plain_data.get("metadata"), spec, *referenced_objects])
     return text.replace("\\n", " ")  # the `n` of an escaped line break would become part of the next word
 

@@ -21,46 +21,49 @@ from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode
 
 
-def classify_config_files(commits: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:
+def classify_config_files(git_range: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:
     """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
-    documents = *commits.after.documents, *commits.before.documents
+    documents = *git_range.after.documents, *git_range.before.documents
     config_paths = {document.place.path for document in documents if _is_config(document)}
     for path in sorted(config_paths):
-        yield from _account_for_config(commits, path)
+        yield from _classify_config_file(git_range, path)
 
 
-def _account_for_config(commits: GitRange, path: str) -> Iterator[FileClassification | Doubt | VerifyFinding]:
-    config = _config_in(commits.after, path)
-    old_config = _config_in(commits.before, path)
-    files = commits.filter_changed_paths([path, *_referenced_files(config), *_referenced_files(old_config)])
-    if not files:
+def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassification | Doubt | VerifyFinding]:
+    config = _read_config(git_range.after, path)
+    old_config = _read_config(git_range.before, path)
+    changed_inputs = git_range.filter_changed_paths([path, *_referenced_files(config), *_referenced_files(old_config)])
+    if not changed_inputs:
         return
     # A config file that does not parse gets no status here, so the caller reports it as unread.
-    if any(path in tree.document_cache.findings_by_path for tree in commits.trees):
+    if any(path in tree.document_cache.findings_by_path for tree in git_range.trees):
         return
 
-    for file in files:
+    for file in changed_inputs:
         yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
 
-    text = "has changed, but the exported manifests have not"
-    if setting := find_unexported_setting(commits, config, old_config):
-        text = f"{setting} {text}; exporting it may replace or delete machines"
-        finding = make_warning("unread", path, config.place, text, next=export_command(path))
+    if machine_setting := find_unexported_setting(git_range, config, old_config):
+        message = (
+            f"{machine_setting} has changed, but the exported manifests have not; "
+            "exporting it may replace or delete machines"
+        )
+        finding = make_warning("unread", path, config.place, message, next=export_command(path))
         yield Doubt(
             subject_name=path,
             location=config.place,
-            message=text,
-            changed_files=files,
+            message=message,
+            changed_files=changed_inputs,
             is_always_reported=True,
             finding=finding,
         )
-    elif not has_same_content(config, old_config):  # the setting shapes no machine, so this is no doubt
-        is_exported = any(is_generated(commits.after.document_cache, file) for file in commits.changed_files)
+    elif not has_same_content(config, old_config):  # any other setting replaces no machine, so only warn
+        is_exported = any(is_generated(git_range.after.document_cache, file) for file in git_range.changed_files)
         if not is_exported:
-            yield make_warning("unread", path, config.place, text, next=export_command(path))
+            message = "has changed, but the exported manifests have not"
+            yield make_warning("unread", path, config.place, message, next=export_command(path))
 
 
-def _config_in(tree: Tree, path: str) -> YamlNode:
+def _read_config(tree: Tree, path: str) -> YamlNode:
     """Return the parsed config file, or an empty mapping if this commit does not have it."""
     documents = tree.document_cache.read_documents(path)
     return documents[0] if documents else YamlNode({}, SourceLocation(path, 1))

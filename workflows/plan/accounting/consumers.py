@@ -60,47 +60,47 @@ class ConsumerTracer:
         self._tree = tree
         self._index = MentionIndex(tree)
 
-    def trace_dependents(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
+    def trace_dependents(self, difference: ObjectDiff, changed: AppliedObject) -> Effects:
         """Yield a doubt for each unrendered consumer, and a difference for each object that may change as a result.
 
-        `applied` is the version of the changed object in this commit.
+        `changed` is the version of the changed object in this commit, as a pair of its applier and the object.
         """
-        _, changed_object = applied
+        _, changed_object = changed
         if changed_object.kind == "Namespace":
             yield from find_namespace_doubts(self._tree, difference)
         elif changed_object.group == steering.IMAGE_AUTOMATION_GROUP:
             for target in steering.find_image_targets(self._tree, changed_object):
                 yield possible_difference(difference, target)
         elif classify_resource(changed_object) is Role.SOURCE:
-            yield from self._follow_source(difference, changed_object)
+            yield from self._trace_source(difference, changed_object)
         else:
-            yield from self._follow_data(difference, applied)
+            yield from self._trace_data(difference, changed)
 
-    def trace_workloads(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
+    def trace_workloads(self, difference: ObjectDiff, changed: AppliedObject) -> Effects:
         """Yield the effects of changing a workload, or a ConfigMap or Secret that a workload uses.
 
         A workload such as the cluster autoscaler can rewrite pools. A Job can also act on machines with a script
         from one ConfigMap and parameters from another, so a change of any of its parts counts.
         """
-        _, changed_object = applied
-        for workload in self._find_affected_workloads(applied):
+        _, changed_object = changed
+        for workload in self._find_affected_workloads(changed):
             for target in steering.find_workload_targets(self._tree, workload):
                 yield possible_difference(difference, target)
-            if workload is applied and may_affect_machines(changed_object):
+            if workload is changed and may_affect_machines(changed_object):
                 continue  # the caller has already reported this workload
             part = self._find_part_mentioning_machines(workload)
             if part:
-                text = f"{difference.change_description}, and is used with {part}, which names Cluster API or a host"
+                message = f"{difference.change_description}, and is used with {part}, which names Cluster API or a host"
                 _, manifest = workload
-                doubt = doubt_from_diff(difference, without_hash_suffix(text))
+                doubt = doubt_from_diff(difference, without_hash_suffix(message))
                 yield replace(doubt, affected_object=manifest)
 
-    def _find_affected_workloads(self, applied: AppliedObject) -> list[AppliedObject]:
-        _, changed_object = applied
+    def _find_affected_workloads(self, changed: AppliedObject) -> list[AppliedObject]:
+        _, changed_object = changed
         if classify_resource(changed_object) is Role.DATA:
             candidates = find_entries_by_names(self._index.workloads_by_mention, name_and_aliases(changed_object))
-            return _filter_same_namespace(applied, candidates)
-        return [applied] if is_workload(changed_object) else []
+            return _filter_same_namespace(changed, candidates)
+        return [changed] if is_workload(changed_object) else []
 
     def _find_part_mentioning_machines(self, workload: AppliedObject) -> Object | None:
         """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
@@ -115,16 +115,17 @@ class ConsumerTracer:
                 return part
         return None
 
-    def _follow_source(self, difference: ObjectDiff, source: Object) -> Effects:
+    def _trace_source(self, difference: ObjectDiff, source: Object) -> Effects:
         """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
+        # A blind spot means that the source may differ in more than its manifests show.
         is_visible_edit = difference.is_edit and not difference.blind_spot
         if is_visible_edit and _edits_only_harmless_fields(difference):
             return
 
-        mentioning = self._index.appliers_by_mention.get(source.name, ())
-        appliers = [applier for applier in mentioning if refers_to_source(applier, source)]
+        candidates = self._index.appliers_by_mention.get(source.name, ())
+        appliers = [applier for applier in candidates if refers_to_source(applier, source)]
         for applier in appliers:
-            doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
+            doubt = self._applier_doubt(difference, applier, "plan does not fetch it")
             yield replace(doubt, is_always_reported=applies_machines(applier))
 
         forwarding_roles = (Role.SOURCE, Role.UNKNOWN)  # a HelmChart, for example, passes the change on
@@ -140,73 +141,74 @@ class ConsumerTracer:
         if is_visible_edit and not (appliers or consumers):
             yield doubt_from_diff(difference, "has changed, and nothing in this tree shows what uses it")
 
-    def _follow_data(self, difference: ObjectDiff, applied: AppliedObject) -> Effects:
+    def _trace_data(self, difference: ObjectDiff, changed: AppliedObject) -> Effects:
         """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
-        _, changed_object = applied
-        keys = changed_data_keys(difference)
-        if _configures_argo_cd(changed_object, keys):
+        _, changed_object = changed
+        changed_keys = changed_data_keys(difference)
+        if _configures_argo_cd(changed_object, changed_keys):
             yield self._argo_cd_doubt(difference)
 
-        if keys == set():  # no value differs, whereas None means that any may
+        if changed_keys == set():  # no value differs, whereas None means that any may
             return
-        yield from self._follow_mentions(difference, applied, keys)
-        if keys is not None:
-            yield from self._follow_variables(difference, keys)
+        yield from self._trace_mentions(difference, changed, changed_keys)
+        if changed_keys is not None:
+            yield from self._trace_variables(difference, changed_keys)
         names = name_and_aliases(changed_object)
         if self._index.has_unrendered_manifests and names.isdisjoint(self._index.all_mentioned_names):
             message = f"{difference.change_description}, and manifests that are not rendered may use it"
             yield doubt_from_diff(difference, message)
 
-    def _follow_mentions(self, difference: ObjectDiff, applied: AppliedObject, keys: set[str] | None) -> Effects:
+    def _trace_mentions(self, difference: ObjectDiff, changed: AppliedObject, changed_keys: set[str] | None) -> Effects:
         """Yield the effects on the appliers and objects that name the changed ConfigMap or Secret."""
-        _, changed_object = applied
+        _, changed_object = changed
         names = name_and_aliases(changed_object)
         unique_appliers = dict.fromkeys(find_entries_by_names(self._index.appliers_by_mention, names))
         for applier in unique_appliers:
-            yield from self._follow_into_applier(difference, applied, applier, keys)
+            yield from self._trace_into_applier(difference, changed, applier, changed_keys)
         for consumer in find_entries_by_names(self._index.objects_by_mention, names):
             _, consumer_object = consumer
-            if consumer_object is not changed_object and affects_consumer(difference, applied, consumer):
+            if consumer_object is not changed_object and affects_consumer(difference, changed, consumer):
                 yield possible_difference(difference, consumer)
 
-    def _follow_variables(self, difference: ObjectDiff, keys: set[str]) -> Effects:
+    def _trace_variables(self, difference: ObjectDiff, changed_keys: set[str]) -> Effects:
         """Yield the objects that use a changed key as a variable, which a Kustomization outside this tree may fill."""
-        for consumer, text in self._index.objects_with_variables:
-            if uses_variables(text, keys):
+        for consumer, manifest_text in self._index.objects_with_variables:
+            if uses_variables(manifest_text, changed_keys):
                 yield possible_difference(difference, consumer)
 
-    def _follow_into_applier(
-        self, difference: ObjectDiff, applied: AppliedObject, applier: Applier, keys: set[str] | None
+    def _trace_into_applier(
+        self, difference: ObjectDiff, changed: AppliedObject, applier: Applier, changed_keys: set[str] | None
     ) -> Effects:
         """Yield the effects on an applier that takes Flux variables or Helm values from the changed object.
 
-        `keys` are the object's changed keys, or None if any key may have changed.
+        `changed_keys` are the object's changed keys, or None if any key may have changed.
 
         Suppose that a HelmRelease takes its values from a changed ConfigMap. If `plan` has rendered the chart with that
         ConfigMap, the rendered objects already show the change, and nothing is yielded. If it has not, any object of
         the chart may change, which is a doubt. Flux variables are easier to trace, so for an applier without a chart,
         only the objects that use them are yielded.
         """
-        owner, changed_object = applied
-        if self._has_local_namesake(applier, applied):
+        owner, changed_object = changed
+        if self._is_shadowed_in_applier_namespace(applier, changed):
             return
         if reason := unrendered_reason(self._tree, applier):
-            yield self._applier_doubt(difference, applier, f"and {reason}")
+            yield self._applier_doubt(difference, applier, reason)
             return
 
+        # Each root folder stands for one management cluster.
         are_roots_known = bool(owner.root_folder and applier.root_folder)
         is_in_other_cluster = are_roots_known and owner.root_folder != applier.root_folder
-        for entry, source in value_references(applier):
-            if entry.text("name") not in name_and_aliases(changed_object):
+        for reference, source in value_references(applier):
+            if reference.text("name") not in name_and_aliases(changed_object):
                 continue
             if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
             is_rendered = not difference.blind_spot and is_rendered_with(source, changed_object)
             if not has_chart(applier):
-                for consumer in find_variable_users(applier, keys, is_substituted=is_rendered):
+                for consumer in find_variable_users(applier, changed_keys, is_substituted=is_rendered):
                     yield possible_difference(difference, (applier, consumer))
             elif not is_rendered:
-                yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
+                yield self._applier_doubt(difference, applier, "the chart was not rendered with it")
 
     def _argo_cd_doubt(self, difference: ObjectDiff) -> Doubt:
         """Return the doubt about a change of Argo CD's own settings, which concerns every Application."""
@@ -218,25 +220,25 @@ class ConsumerTracer:
         return replace(doubt, unrendered_appliers=applications)
 
     def _applier_doubt(self, difference: ObjectDiff, applier: Applier, reason: str) -> Doubt:
-        """Return a doubt such as "its ConfigMap versions has changed, <reason>"."""
+        """Return a doubt such as "its ConfigMap versions has changed, and <reason>"."""
         assert applier.manifest
-        text = f"its {describe_cause(difference)}, {reason}"
+        message = f"its {describe_cause(difference)}, and {reason}"
         return Doubt(
             subject_name=applier.display_name,
             location=applier.manifest.place(),
-            message=text,
+            message=message,
             changed_files=difference.changed_files,
             unrendered_appliers=[(self._tree, applier)],
         )
 
-    def _has_local_namesake(self, applier: Applier, applied: AppliedObject) -> bool:
+    def _is_shadowed_in_applier_namespace(self, applier: Applier, changed: AppliedObject) -> bool:
         """Return whether the changed object is in another namespace, and the applier's has one of the same name.
 
         If the applier's namespace has none, a controller may copy the changed object there.
         """
         assert applier.manifest
-        _, changed_object = applied
-        if may_be_same_namespace(namespace_of(applied), applier.manifest.namespace):
+        _, changed_object = changed
+        if may_be_same_namespace(namespace_of(changed), applier.manifest.namespace):
             return False
         objects_by_name = self._tree.index_visible_objects(applier, name_of)
         for owner, namesake in objects_by_name.get(changed_object.name, ()):
@@ -255,11 +257,11 @@ def _edits_only_harmless_fields(difference: ObjectDiff) -> bool:
     return all(is_path_under(path, harmless_fields) for path in significant_edits(*difference.object_versions))
 
 
-def _configures_argo_cd(changed_object: Object, keys: set[str] | None) -> bool:
+def _configures_argo_cd(changed_object: Object, changed_keys: set[str] | None) -> bool:
     if changed_object.label(_ARGO_CD_LABEL):
         return True
-    return changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(keys)
+    return changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(changed_keys)
 
 
-def _are_health_checks(keys: set[str] | None) -> bool:
-    return keys is not None and all(key.startswith("resource.customizations.health.") for key in keys)
+def _are_health_checks(changed_keys: set[str] | None) -> bool:
+    return changed_keys is not None and all(key.startswith("resource.customizations.health.") for key in changed_keys)

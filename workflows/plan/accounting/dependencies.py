@@ -25,19 +25,19 @@ _NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef",
 """The fields of machine objects that name no ConfigMap or Secret."""
 
 
-def find_variable_users(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
+def find_variable_users(applier: Applier, changed_keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
     """Return the objects in which the variables may change something that the build does not show.
 
-    `keys` are the changed variables, or None if any may have changed.
+    `changed_keys` are the changed variables, or None if any may have changed.
     `is_substituted` says whether the build has filled in their values.
     """
     if not is_substituted:
         uses = find_variable_uses(applier)
-        return [user for user, fields in uses if uses_variables(str(fields), keys)]
-    if not keys:
+        return [consumer for consumer, fields in uses if uses_variables(str(fields), changed_keys)]
+    if not changed_keys:
         return []
     # The build already shows the new values. That leaves the variables that it did not substitute, such as in a key.
-    return [user for user in applier.objects if uses_variables(repr(user.root.to_python()), keys)]
+    return [consumer for consumer in applier.objects if uses_variables(repr(consumer.root.to_python()), changed_keys)]
 
 
 def changed_data_keys(difference: ObjectDiff) -> set[str] | None:
@@ -51,18 +51,18 @@ def changed_data_keys(difference: ObjectDiff) -> set[str] | None:
         return {str(path[1]) for path in data_paths if len(path) > 1}
 
     # The object is added or removed, so all its keys count.
-    keys: set[str] = set()
+    changed_keys: set[str] = set()
     for field in _DATA_FIELDS:
-        keys.update(difference.latest_object.root.entries(field))
-    return keys or None  # a controller may fill an empty one
+        changed_keys.update(difference.latest_object.root.entries(field))
+    return changed_keys or None  # a controller may add any key to an empty ConfigMap or Secret
 
 
-def uses_variables(text: str, keys: set[str] | None) -> bool:
-    """Return whether the text has a `${NAME}` variable for one of `keys`. If `keys` is None, any variable counts."""
+def uses_variables(text: str, changed_keys: set[str] | None) -> bool:
+    """Return whether the text has a `${NAME}` variable for a changed key. With None, any variable counts."""
     names = _VARIABLE_NAME.findall(text)
-    if keys is None:
+    if changed_keys is None:
         return bool(names)
-    return any(name in keys for name in names)
+    return any(name in changed_keys for name in names)
 
 
 def refers_to_source(applier: Applier, source: Object) -> bool:
@@ -85,12 +85,12 @@ def is_rendered_with(source: Object | None, changed_object: Object) -> bool:
     return has_same_content(source.root.at("data") or absent, changed_object.root.at("data") or absent)
 
 
-def affects_consumer(difference: ObjectDiff, applied: AppliedObject, consumer: AppliedObject) -> bool:
+def affects_consumer(difference: ObjectDiff, changed: AppliedObject, consumer: AppliedObject) -> bool:
     """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
-    _, changed_object = applied
+    _, changed_object = changed
     _, consumer_object = consumer
     role = classify_resource(consumer_object)
-    if role is Role.DATA:  # an ExternalSecret depends on its store
+    if role is Role.DATA:  # an ExternalSecret depends on its SecretStore or ClusterSecretStore
         return changed_object.kind.endswith("Store")
     if role is Role.SOURCE:  # new credentials do not change the content of a Flux source
         return False
@@ -100,6 +100,7 @@ def affects_consumer(difference: ObjectDiff, applied: AppliedObject, consumer: A
 
 
 def _affects_machine_object(difference: ObjectDiff, changed_object: Object, consumer_object: Object) -> bool:
+    """Return whether the change affects a Cluster API object or a host that mentions the changed object."""
     # A generated name changes with the content, and kustomize may then rewrite the consumer's reference to it.
     if changed_object.name.endswith(HASH_SUFFIX):
         return True
@@ -108,10 +109,10 @@ def _affects_machine_object(difference: ObjectDiff, changed_object: Object, cons
     # An edited bootstrap Secret reaches only the machines that are created later.
     if difference.after and changed_object.name in list_secret_names(consumer_object):
         return False
-    return not _is_namesake(consumer_object, changed_object.name)
+    return not _is_coincidental_mention(consumer_object, changed_object.name)
 
 
-def _is_namesake(consumer: Object, name: str) -> bool:
+def _is_coincidental_mention(consumer: Object, name: str) -> bool:
     """Return whether the object has this name only as a label, or as the name of its cluster or of another kind."""
     paths = [path for path, value in walk_leaves(consumer.root) if value == name and path[0] != "metadata"]
     return bool(paths) and not any(_may_refer_to_data(consumer, path) for path in paths)

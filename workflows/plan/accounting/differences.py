@@ -19,7 +19,7 @@ from workflows.verify.rules.changes import pair_with_base_objects
 from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 
 AppliedId = tuple[int, int]
-"""The `id()` of an applier and of one of its objects."""
+"""The `id()` of an applier and of one of its objects. A name would not tell the two commits' versions apart."""
 
 
 class _CauseIndex:
@@ -29,78 +29,88 @@ class _CauseIndex:
     """
 
     def __init__(
-        self, commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
+        self,
+        git_range: GitRange,
+        applier_changes: list[ApplierChange],
+        blind_spots_by_change: dict[ApplierChange, BlindSpot],
     ) -> None:
-        self._commits = commits
-        self._blind_spots_by_applier = blind_appliers
+        self._git_range = git_range
+        self._blind_spots_by_change = blind_spots_by_change
         self._change_by_applier: dict[Applier, ApplierChange] = {}
         self._blind_spots_by_object: dict[AppliedId, BlindSpot] = {}
         for change in applier_changes:
             for _, applier in change.applier_versions:
                 self._change_by_applier[applier] = change
-            for applied, blind_spot in find_blind_spots(commits, change):
+            for applied, blind_spot in find_blind_spots(git_range, change):
                 self._blind_spots_by_object.setdefault(_identity(applied), blind_spot)
 
-    def files(self, *versions: AppliedObject) -> Paths:
+    def find_changed_files(self, *versions: AppliedObject) -> Paths:
         """Return the changed files that may affect the object: its own, and its applier's patches and settings."""
-        files = self._commits.filter_changed_paths(resource.file_path for _, resource in versions)
+        files = self._git_range.filter_changed_paths(resource.file_path for _, resource in versions)
         for applier, _ in versions:
             files |= self._change_by_applier[applier].changed_shared_files
         return files
 
-    def blind_spot(self, *versions: AppliedObject) -> BlindSpot | None:
+    def find_blind_spot(self, *versions: AppliedObject) -> BlindSpot | None:
         """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
             applier, _ = applied
             if blind_spot := self._blind_spots_by_object.get(_identity(applied)):
                 return blind_spot
-            if blind_spot := self._blind_spots_by_applier.get(self._change_by_applier[applier]):
+            if blind_spot := self._blind_spots_by_change.get(self._change_by_applier[applier]):
                 return blind_spot
         return None
 
 
 def find_differences(
-    commits: GitRange, applier_changes: list[ApplierChange], blind_appliers: dict[ApplierChange, BlindSpot]
+    git_range: GitRange, applier_changes: list[ApplierChange], blind_spots_by_change: dict[ApplierChange, BlindSpot]
 ) -> Iterator[ObjectDiff]:
     """Yield each object that is added, removed or edited, or that may be.
 
-    `blind_appliers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
+    `blind_spots_by_change` has the appliers with an edit that `plan` does not evaluate. Their objects may all differ.
     """
-    causes = _CauseIndex(commits, applier_changes, blind_appliers)
-    later_appliers = {tracking_key(applier): applier for applier in commits.after.appliers}
+    causes = _CauseIndex(git_range, applier_changes, blind_spots_by_change)
+    new_appliers_by_key = {tracking_key(applier): applier for applier in git_range.after.appliers}
 
     paired_ids = set[AppliedId]()
-    for pair in pair_with_base_objects(commits.after, commits.before):
-        paired_ids.update(map(_identity, pair))
-        yield from _compare_pair(pair, causes, later_appliers)
+    for pair in pair_with_base_objects(git_range.after, git_range.before):
+        paired_ids.update((_identity(pair.after), _identity(pair.before)))
+        yield from _compare_pair(pair, causes, new_appliers_by_key)
 
-    for applied in commits.after.applied_objects:
+    for applied in git_range.after.applied_objects:
         if _identity(applied) not in paired_ids:
-            blind_spot = causes.blind_spot(applied)
-            yield ObjectDiff(after=applied, before=None, changed_files=causes.files(applied), blind_spot=blind_spot)
-    for applied in commits.before.applied_objects:
+            blind_spot = causes.find_blind_spot(applied)
+            yield ObjectDiff(
+                after=applied, before=None, changed_files=causes.find_changed_files(applied), blind_spot=blind_spot
+            )
+    for applied in git_range.before.applied_objects:
         if _identity(applied) not in paired_ids:
-            blind_spot = causes.blind_spot(applied)
-            yield ObjectDiff(after=None, before=applied, changed_files=causes.files(applied), blind_spot=blind_spot)
+            blind_spot = causes.find_blind_spot(applied)
+            yield ObjectDiff(
+                after=None, before=applied, changed_files=causes.find_changed_files(applied), blind_spot=blind_spot
+            )
     for change in applier_changes:
         if change.changed_files:
-            yield from _encrypted_differences(commits, change)
+            yield from _encrypted_differences(git_range, change)
 
 
 def _compare_pair(
-    pair: ObjectChange, causes: _CauseIndex, later_appliers: dict[tuple[str, str], Applier]
+    pair: ObjectChange, causes: _CauseIndex, new_appliers_by_key: dict[tuple[str, str], Applier]
 ) -> Iterator[ObjectDiff]:
     """Yield a difference if an object that exists in both commits has changed, or may have."""
     new_applier, new_object = pair.after
     old_applier, old_object = pair.before
-    blind_spot = causes.blind_spot(pair.after, pair.before)
+    blind_spot = causes.find_blind_spot(pair.after, pair.before)
     if not blind_spot and tracking_key(new_applier) != tracking_key(old_applier):
-        blind_spot = handover_risk(pair, later_appliers, causes.files(pair.after, pair.before))
+        # The object moves to another applier, so the former one may prune it.
+        blind_spot = handover_risk(pair, new_appliers_by_key, causes.find_changed_files(pair.after, pair.before))
     if blind_spot:
-        files = causes.files(pair.after, pair.before) | blind_spot.changed_files
+        files = causes.find_changed_files(pair.after, pair.before) | blind_spot.changed_files
         yield ObjectDiff(after=pair.after, before=pair.before, changed_files=files, blind_spot=blind_spot)
     elif not has_same_content(new_object.root, old_object.root):
-        yield ObjectDiff(after=pair.after, before=pair.before, changed_files=causes.files(pair.after, pair.before))
+        yield ObjectDiff(
+            after=pair.after, before=pair.before, changed_files=causes.find_changed_files(pair.after, pair.before)
+        )
 
 
 def _identity(applied: AppliedObject) -> AppliedId:
@@ -108,11 +118,11 @@ def _identity(applied: AppliedObject) -> AppliedId:
     return id(applier), id(resource)
 
 
-def _encrypted_differences(commits: GitRange, change: ApplierChange) -> Iterator[ObjectDiff]:
+def _encrypted_differences(git_range: GitRange, change: ApplierChange) -> Iterator[ObjectDiff]:
     """Yield the differences of the objects that the kustomize plugin ksops decrypts. No build contains them."""
-    after = _encrypted_objects(commits.after, change.after)
-    before = _encrypted_objects(commits.before, change.before)
-    for difference in diff_raw_objects(commits, after, before):
+    after = _encrypted_objects(git_range.after, change.after)
+    before = _encrypted_objects(git_range.before, change.before)
+    for difference in diff_raw_objects(git_range, after, before):
         # If the encrypted file itself is unchanged, the cause is an edit of the ksops generator's file list.
         yield replace(difference, changed_files=difference.changed_files or change.changed_shared_files)
 
@@ -128,7 +138,7 @@ def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[AppliedObjec
 
 
 def diff_raw_objects(
-    commits: GitRange, after: list[AppliedObject], before: list[AppliedObject]
+    git_range: GitRange, after: list[AppliedObject], before: list[AppliedObject]
 ) -> Iterator[ObjectDiff]:
     """Yield the differences between two lists of objects that no build has changed."""
     new_by_key = {resource.key: (applier, resource) for applier, resource in after}
@@ -140,7 +150,7 @@ def diff_raw_objects(
             continue
         versions = [version for version in (new, old) if version]
         paths = [resource.file_path for _, resource in versions]
-        yield ObjectDiff(after=new, before=old, changed_files=commits.filter_changed_paths(paths))
+        yield ObjectDiff(after=new, before=old, changed_files=git_range.filter_changed_paths(paths))
 
 
 def _is_unchanged(new: AppliedObject, old: AppliedObject) -> bool:

@@ -29,7 +29,7 @@ _UNDERSTOOD_FIELDS = {
     (CLUSTER.group, MACHINE_HEALTH_CHECK.name): ("spec.nodeStartupTimeout", "spec.checks.nodeStartupTimeoutSeconds"),
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
-"""The fields that are understood, by (group, kind). Those of pools, templates and Clusters are found otherwise."""
+"""The fields that are understood, by (group, kind). For pools, templates and Clusters, see `_is_known_field`."""
 _MAX_KEYS_IN_MESSAGE = 8
 """A message names a deeply nested field by only the start of its path."""
 
@@ -44,29 +44,31 @@ class EditedFields:
         """Return why the effect of one edited field is unknown, or None if it is understood."""
         new, old = difference.object_versions
         new_value, old_value = values
-        name = _format_field_name(path)
+        field_name = _format_field_name(path)
 
         is_replica_count = path[-1] == "replicas"
         if is_replica_count and old_value is None and topology.is_sized_outside_git(old, path):
-            return f"{name} is new, and the present number of machines is unknown"
+            return f"{field_name} is new, and the present number of machines is unknown"
         if is_replica_count and new_value is None and "topology" in path:
-            return f"{name} is removed, and Cluster API may then scale the pool down to its default"
+            return f"{field_name} is removed, and Cluster API may then scale the pool down to its default"
 
         # A value such as `${VERSION}` is unknown. For a template that does not matter, because only the fact that it
         # was edited decides the effect.
         if any(map(has_placeholder, values)) and not is_template(new):
-            return f"{name} has changed, and its value is filled in later"
+            return f"{field_name} has changed, and its value is filled in later"
         if path[0] == "metadata" and path[-1] == "namespace":
             reason = "may move to another namespace, which deletes it in the old one"
             return reason if _changes_namespace(difference) else None
-        if is_replica_count and not all(map(_is_absent_or_integer, values)):
-            return f"{name} has changed, and is not written as a whole number"
+        if is_replica_count and not all(_is_absent_or_integer(value) for value in values):
+            return f"{field_name} has changed, and is not written as a whole number"
         if is_label_or_annotation(path) and not _is_metadata_understood(new, path):
-            return f"{name} has changed, and plan does not evaluate that label or annotation"
+            return f"{field_name} has changed, and plan does not evaluate that label or annotation"
 
         if path == ("apiVersion",) or self._is_known_field(difference, path):
             return None
-        return f"{name} has changed, and plan does not evaluate that{self._unused_note(new)}"
+        if self._is_unused_template_or_class(new):
+            return f"{field_name} has changed, and plan does not evaluate that, because no pool of this tree uses it"
+        return f"{field_name} has changed, and plan does not evaluate that"
 
     def _is_known_field(self, difference: ObjectDiff, path: FieldPath) -> bool:
         """Return whether an edit of this field is harmless, or has an effect that another module predicts."""
@@ -97,12 +99,9 @@ class EditedFields:
             return True
         return not find_template_edits(new, old)
 
-    def _unused_note(self, resource: Object) -> str:
-        """Return the clause to append to a doubt about an unused template or ClusterClass."""
+    def _is_unused_template_or_class(self, resource: Object) -> bool:
         is_template_or_class = is_template(resource) or resource.is_kind(CLUSTER_CLASS)
-        if is_template_or_class and not self._is_in_use(resource):
-            return ", because no pool of this tree uses it"
-        return ""
+        return is_template_or_class and not self._is_in_use(resource)
 
     def _is_in_use(self, template_or_class: Object) -> bool:
         return id(template_or_class) in self._template_users

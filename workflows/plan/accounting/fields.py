@@ -1,8 +1,9 @@
 """Compare two versions of an object, field by field.
 
-A leaf is a value without children, at a path such as `("spec", "replicas")`. A mark is a label or an annotation. Most
-marks are inert, which means that editing them does nothing to machines. The exceptions are directives: marks that
-instruct Cluster API or a GitOps tool, such as Argo CD's sync option `Replace=true`.
+A leaf is a value without children, at a path such as `("spec", "replicas")`.
+
+Editing a label or an annotation usually does nothing to machines. The exceptions are directives, which instruct
+Cluster API or a GitOps tool, such as Argo CD's sync option `Replace=true`.
 """
 
 from collections.abc import Iterable, Iterator
@@ -16,7 +17,7 @@ from workflows.yamls.located import YamlNode
 
 _DIRECTIVE_DOMAINS = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
 """The domains of the labels and annotations on which a controller of machines, or an applier, may act."""
-_UNDERSTOOD_MARKS = (
+_UNDERSTOOD_DIRECTIVES = (
     # Cluster API
     "cluster.x-k8s.io/cluster-name",
     "cluster.x-k8s.io/deployment-name",
@@ -62,6 +63,7 @@ def plain_value_at(node: YamlNode, *path: str) -> Any:
 
 def walk_leaves(node: YamlNode, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any]]:
     """Yield each scalar, empty list and empty mapping with its path."""
+    # `entries` is empty unless the node is a mapping, and `items` is empty unless it is a list.
     children: list[tuple[str | int, YamlNode]] = [*node.entries().items(), *enumerate(node.items())]
     if not children:
         yield path, node.value
@@ -71,14 +73,14 @@ def walk_leaves(node: YamlNode, path: FieldPath = ()) -> Iterator[tuple[FieldPat
 
 def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]]:
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
-    after = dict(walk_leaves(new))
-    before = dict(walk_leaves(old))
+    new_leaves = dict(walk_leaves(new))
+    old_leaves = dict(walk_leaves(old))
     edits = {}
-    for path in after | before:
-        is_in_both = path in after and path in before
-        if is_in_both and repr(after[path]) == repr(before[path]):  # `repr` tells 1 from true
+    for path in new_leaves | old_leaves:
+        is_in_both = path in new_leaves and path in old_leaves
+        if is_in_both and repr(new_leaves[path]) == repr(old_leaves[path]):  # `repr` tells 1 from true
             continue
-        edits[path] = after.get(path), before.get(path)
+        edits[path] = new_leaves.get(path), old_leaves.get(path)
     return edits
 
 
@@ -91,7 +93,7 @@ def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[Any, An
 def is_ignorable_edit(path: FieldPath, values: tuple[Any, Any]) -> bool:
     """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
     if is_label_or_annotation(path):
-        return not _is_directive(str(path[-1]), values)
+        return not _is_unpredictable_directive(str(path[-1]), values)
     if path[0] in _UNAPPLIED_FIELDS:
         return True
     # This covers `metadata.creationTimestamp`, but not an entry of `metadata.finalizers`.
@@ -107,7 +109,7 @@ def is_label_or_annotation(path: FieldPath) -> bool:
     return parent_keys in (("metadata", "labels"), ("metadata", "annotations"))
 
 
-def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
+def _is_unpredictable_directive(key: str, values: tuple[Any, Any]) -> bool:
     """Return whether editing this label or annotation may make a controller act in a way that `plan` cannot predict."""
     if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
         new_value, old_value = values
@@ -115,7 +117,7 @@ def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
         return not all(option.startswith(_HARMLESS_SYNC_OPTIONS) for option in changed_options)
 
     domain = key.partition("/")[0]
-    is_understood = any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS)
+    is_understood = any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_DIRECTIVES)
     return is_in_domains(domain, _DIRECTIVE_DOMAINS) and not is_understood
 
 

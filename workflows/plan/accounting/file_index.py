@@ -8,7 +8,7 @@ of each commit. What an applier reads depends on the kind of each of its builds:
 - A kustomization or a plain folder reads the files that were recorded in `build.file_paths` when it was rendered.
 
 That record can be incomplete: a kustomization may name a transformer or a chart that the rendering does not open. Such
-inputs are added here. A changed file is also found under its *aliases*, the paths that reach it through a symlink.
+inputs are added here. A changed file is also found under the paths that reach it through a symlink.
 """
 
 import os
@@ -23,7 +23,7 @@ from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import Object, group_pairs, objects_in
 from workflows.verify.tree import Tree
 
-_KEYS_WITH_FILES = ("replacements", "transformers", "validators", "generators")
+_KEYS_WITH_UNRECORDED_FILES = ("replacements", "transformers", "validators", "generators")
 """The kustomization keys whose files a build does not record, because it does not follow them."""
 
 
@@ -34,21 +34,19 @@ def has_chart(applier: Applier) -> bool:
 class ChangedFileIndex:
     """An index of the changed files, for finding those that an applier reads."""
 
-    def __init__(self, commits: GitRange) -> None:
-        self._commits = commits
-        self._paths = [*commits.changed_files, *commits.symlink_targets]
-        self._by_prefix: dict[str, list[str]] = {}
-        for path in self._paths:
+    def __init__(self, git_range: GitRange) -> None:
+        self._git_range = git_range
+        self._changed_paths = [*git_range.changed_files, *git_range.symlink_targets]
+        self._changed_by_prefix: dict[str, list[str]] = {}
+        for path in self._changed_paths:
             for prefix in path_prefixes(path):
-                self._by_prefix.setdefault(prefix, []).append(path)
+                self._changed_by_prefix.setdefault(prefix, []).append(path)
 
-        self._by_tree_and_chart = {}
-        for tree in commits.trees:
-            charts_and_paths = [(tree.charts.find_chart_folder(path), path) for path in self._paths]
-            self._by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
-
-    def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
-        return self._by_tree_and_chart[id(tree)].get(chart_folder, [])
+        # A folder may be a chart in only one of the commits, so each tree has its own index, under its `id()`.
+        self._changed_by_tree_and_chart = {}
+        for tree in git_range.trees:
+            charts_and_paths = [(tree.charts.find_chart_folder(path), path) for path in self._changed_paths]
+            self._changed_by_tree_and_chart[id(tree)] = group_pairs(charts_and_paths)
 
     def files_read_by(self, tree: Tree, applier: Applier) -> Paths:
         """Return the changed files that the applier reads in this tree."""
@@ -60,33 +58,37 @@ class ChangedFileIndex:
         elif has_chart(applier):  # this applier is a placeholder for all the charts that no release uses
             for chart in tree.charts.folders - tree.charts.used_folders:
                 paths += self._changed_in_chart(tree, chart)
-        return self._commits.filter_changed_paths(paths)
+        return self._git_range.filter_changed_paths(paths)
 
     def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         """Yield the paths that a chart, a plugin or a kustomization reads. Some of them may be unchanged."""
         if build.is_chart:
             yield from self._chart_inputs(tree, build)
         elif build.is_rendered_by_plugin:
-            yield from paths_below(build.folder, self._paths)
+            yield from paths_below(build.folder, self._changed_paths)
             yield from build.file_paths
         else:
             yield from self._recorded_inputs(tree, build)
 
         unrecorded = list(_unrecorded_files(tree, build))
         if build.is_partial:
+            # An incomplete build may have `helmCharts`, whose folders and values files were not opened.
             unrecorded += find_chart_inputs(tree, build)
         for path in unrecorded:
-            yield from self._by_prefix.get(path, ())
+            yield from self._changed_by_prefix.get(path, ())
 
     def _chart_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         crd_folder = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
         chart_files = set(self._changed_in_chart(tree, build.folder))
-        crd_files = set(self._by_prefix.get(crd_folder, ()))
+        crd_files = set(self._changed_by_prefix.get(crd_folder, ()))
         yield from chart_files - crd_files
         yield from build.values_files
 
+    def _changed_in_chart(self, tree: Tree, chart_folder: str) -> list[str]:
+        return self._changed_by_tree_and_chart[id(tree)].get(chart_folder, [])
+
     def _recorded_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
-        for path in self._commits.filter_changed_paths(build.file_paths):
+        for path in self._git_range.filter_changed_paths(build.file_paths):
             # Of a plain folder, only manifests are applied. Any other file there has another purpose.
             is_kustomize_build = bool(build.kustomize_folders)
             is_unparsable = path in tree.document_cache.findings_by_path
@@ -102,7 +104,7 @@ class ChangedFileIndex:
                     yield from self._changed_files_matching(os.path.normpath(pattern))
 
     def _changed_files_matching(self, pattern: str) -> Iterator[str]:
-        for path, path_in_repository in self._commits.changed_files.items():
+        for path, path_in_repository in self._git_range.changed_files.items():
             if fnmatchcase(path_in_repository, pattern):
                 yield path
 
@@ -119,7 +121,7 @@ def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
         kustomization = tree.document_cache.read_kustomization(folder)
         if kustomization is None:
             continue
-        for key in _KEYS_WITH_FILES:
+        for key in _KEYS_WITH_UNRECORDED_FILES:
             for entry in kustomization.items(key):
                 file_node = entry.at("path") or entry  # `- path: FILE`, or just `- FILE`
                 if name := file_node.text():

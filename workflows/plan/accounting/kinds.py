@@ -116,7 +116,8 @@ def classify_resource(resource: Object) -> Role:
         return Role.APPLIER
     if resource.group == FLUX_SOURCE_GROUP:
         return Role.SOURCE
-    if not resource.group and resource.version != "v1":  # such as a transformer of kustomize, or a document of Talos
+    # A kustomize transformer or a Talos document has no API group either, but is not a core Kubernetes object.
+    if resource.group == _CORE_GROUP and resource.version != "v1":
         return Role.UNKNOWN
     if _belongs_to_orchestrator(resource):
         return Role.ORCHESTRATOR
