@@ -5,7 +5,7 @@ the range introduces it, or if it stands in the way of a rollout that the range 
 `CandidateFinding` is a finding together with that decision.
 
 `collect_findings` gets the `ChangeTracer`, which has the trees at both ends of the range, the objects that differ, and
-the doubts. It gathers candidates in this order:
+the changes of unknown effect (doubts). It gathers candidates in this order:
 
 1. Problems of the repository as a whole (`_tree_candidates`).
 2. Findings of the rules that compare both commits (`_change_candidates`).
@@ -17,6 +17,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from workflows.plan.accounting.accounts import ChangeTracer
+from workflows.plan.accounting.model import Doubt
 from workflows.plan.accounting.warnings import doubts_to_warnings
 from workflows.plan.caused import find_new_findings, fingerprint
 from workflows.plan.changes import ClusterKey
@@ -35,34 +36,37 @@ ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
 def collect_findings(
-    accounting: ChangeTracer, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
+    tracer: ChangeTracer, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
 ) -> tuple[list[VerifyFinding], int]:
     """Return the findings that concern the range, and the number of findings that are left out.
 
     `rollouts` has the pools whose machines the range replaces. `base_revision` is the start of the range.
     """
-    after = accounting.machine_changes.after
-    before = accounting.machine_changes.before
-    tree_candidates = list(_tree_candidates(accounting, rollouts))
+    after = tracer.machine_changes.after
+    before = tracer.machine_changes.before
+    tree_candidates = list(_tree_candidates(tracer, rollouts))
     change_candidates = _change_candidates(after, before, base_revision, rollouts, missing_templates)
     candidates = [*tree_candidates, *change_candidates]
 
-    rule_candidates = list(verify_rollouts(after, rollouts))
-    rule_candidates += _new_candidates(after, before, candidates + rule_candidates)
-    candidates += _drop_template_duplicates(rule_candidates, missing_templates)
+    verify_candidates = list(verify_rollouts(after, rollouts))
+    verify_candidates += _new_candidates(after, before, candidates + verify_candidates)
+    candidates += _drop_template_duplicates(verify_candidates, missing_templates)
 
-    # A doubt needs no warning if a finding at the same place gives its cause. The rule `unread` only repeats the doubt.
-    tree_findings = _relevant_findings(tree_candidates)
-    explained_places = {finding.place for finding in tree_findings if finding.rule != "unread"}
-    doubts = [doubt for doubt in accounting.doubts if doubt.location not in explained_places]
-
+    doubts = _unexplained_doubts(tracer, _relevant_findings(tree_candidates))
     shown = list(doubts_to_warnings(doubts, base_revision))
-    shown += accounting.findings
+    shown += tracer.findings
     shown += _relevant_findings(candidates)
 
     candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
     shown_keys = {_finding_key(finding) for finding in shown}
     return shown, len(candidate_keys - shown_keys)
+
+
+def _unexplained_doubts(tracer: ChangeTracer, findings: list[VerifyFinding]) -> list[Doubt]:
+    """Return the changes of unknown effect that need a warning, because no finding at their place gives the cause."""
+    # The rule `unread` only says that a source could not be read, which repeats the doubt.
+    explained_places = {finding.place for finding in findings if finding.rule != "unread"}
+    return [doubt for doubt in tracer.doubts if doubt.location not in explained_places]
 
 
 def _drop_template_duplicates(
@@ -77,13 +81,13 @@ def _drop_template_duplicates(
         yield candidate
 
 
-def _tree_candidates(accounting: ChangeTracer, rollouts: ChangesByCluster) -> Iterator[CandidateFinding]:
+def _tree_candidates(tracer: ChangeTracer, rollouts: ChangesByCluster) -> Iterator[CandidateFinding]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
-    after = accounting.machine_changes.after
-    before = accounting.machine_changes.before
-    yield from classify_build_problems(accounting, after, before, _rolling_appliers(after, rollouts))
+    after = tracer.machine_changes.after
+    before = tracer.machine_changes.before
+    yield from classify_build_problems(tracer, after, before, _rolling_appliers(after, rollouts))
 
-    changed_objects = {str(difference.latest_object) for difference in accounting.differences}
+    changed_objects = {str(difference.latest_object) for difference in tracer.differences}
     for finding in unlisted.check_unlisted_manifests(after):
         if finding.subject in changed_objects:
             yield CandidateFinding(finding, is_relevant=True)
@@ -120,7 +124,7 @@ def _change_candidates(
     """Yield the findings that come from comparing the two commits."""
     for rule in CHANGE_RULES:
         if rule is pruned.check_pruned_pools:
-            continue  # the plan lists those pools itself
+            continue  # the plan already lists pruned pools among its removals
         for finding in rule(after, before, base_revision):
             yield CandidateFinding(finding, is_relevant=True)
     for template in missing_templates:
@@ -137,9 +141,11 @@ def _new_candidates(after: Tree, before: Tree, candidates: list[CandidateFinding
     for finding in find_new_findings(after, before):
         if _finding_key(finding) in shown:
             continue
-        if finding in build_findings:  # `classify_build_problems` has kept each build error that can affect a machine
-            finding = replace(finding, severity=Severity.WARNING)
-        yield CandidateFinding(finding, is_relevant=True)
+        if finding in build_findings:
+            # `classify_build_problems` has already kept the build errors that can affect a machine. This one cannot.
+            yield CandidateFinding(replace(finding, severity=Severity.WARNING), is_relevant=True)
+        else:
+            yield CandidateFinding(finding, is_relevant=True)
 
 
 def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:

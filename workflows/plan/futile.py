@@ -3,8 +3,8 @@
 For example, editing a bootstrap template in place replaces no machine, because only new machines read it. Conversely,
 renaming a template without editing it replaces every machine with an identical one.
 
-`find_ineffective_edits` compares the trees before and after the commits. A *pair* is one object in both trees, each
-time with its applier, and `rollouts` has the pools whose machines the commits replace. It looks at, in this order:
+`find_ineffective_edits` compares the repository before and after the commits, and reports under the rule `no-effect`.
+It looks at, in this order:
 
 1. Each pool. One that rolls out may be paused, or may roll out for a mere rename. One that does not is *idle*, and may
    have changed in a field that its controller ignores.
@@ -36,34 +36,37 @@ from workflows.verify.tree import CLUSTERCTL_VARIABLE, AppliedObject, ObjectChan
 RULE = "no-effect"
 
 
-class _Edit(NamedTuple):
-    """An edited object, and the first of its changed fields that only new machines read."""
+class _InputEdit(NamedTuple):
+    """An edit to an object from which new machines are made."""
 
-    source: Object
-    path: FieldPath
+    manifest: Object
+    first_changed_field: FieldPath
 
 
 def find_ineffective_edits(
     after: Tree, before: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]
 ) -> Iterator[VerifyFinding]:
-    """Yield a warning for each edit that reaches no machine, and for each rollout that changes nothing."""
-    pairs = pair_with_base_objects(after, before)
+    """Yield a warning for each edit that reaches no machine, and for each rollout that changes nothing.
+
+    `rollouts` has the pools whose machines the commits replace.
+    """
+    object_changes = pair_with_base_objects(after, before)
     idle_pools = []
-    for pair in pairs:
-        _, pool = pair.after
+    for object_change in object_changes:
+        _applier, pool = object_change.after
         if not pool.is_pool or pool.is_scaled_to_zero:
             continue
 
-        changes = rollouts.get(cluster_key_of(after, pair.after), ())
-        if any(change.pool.kind == pool.kind and change.pool.name == pool.name for change in changes):
+        pool_changes = rollouts.get(cluster_key_of(after, object_change.after), ())
+        if any(change.pool.kind == pool.kind and change.pool.name == pool.name for change in pool_changes):
             yield from _warn_if_paused(pool)
-            yield from _warn_of_pure_renames(find_renamed_templates(after, before, pair))
+            yield from _warn_of_pure_renames(find_renamed_templates(after, before, object_change))
         else:
-            yield from _warn_of_ignored_field(pair)
-            idle_pools.append(pair.after)
+            yield from _warn_of_ignored_field(object_change)
+            idle_pools.append(object_change.after)
 
-    yield from _warn_of_ignored_inputs(after, pairs, idle_pools)
-    yield from _warn_of_unused_templates(after, pairs)
+    yield from _warn_of_ignored_inputs(after, object_changes, idle_pools)
+    yield from _warn_of_unused_templates(after, object_changes)
 
 
 def _warn_if_paused(pool: Object) -> Iterator[VerifyFinding]:
@@ -79,10 +82,10 @@ def _warn_of_pure_renames(templates: Iterable[tuple[Object, Object]]) -> Iterato
             yield make_warning(RULE, new, new.place("metadata", "name"), text)
 
 
-def _warn_of_ignored_field(pair: ObjectChange) -> Iterator[VerifyFinding]:
+def _warn_of_ignored_field(object_change: ObjectChange) -> Iterator[VerifyFinding]:
     """Warn about the first changed field of a pool that its controller does not act on."""
-    _, pool = pair.after
-    for consequence in pair.consequences:
+    _applier, pool = object_change.after
+    for consequence in object_change.consequences:
         if consequence.effect is Effect.NOT_APPLIED:
             text = (
                 f"{consequence.description} has changed, "
@@ -93,33 +96,40 @@ def _warn_of_ignored_field(pair: ObjectChange) -> Iterator[VerifyFinding]:
 
 
 def _warn_of_ignored_inputs(
-    after: Tree, pairs: Iterable[ObjectChange], idle_pools: list[AppliedObject]
+    after: Tree, object_changes: Iterable[ObjectChange], idle_pools: list[AppliedObject]
 ) -> Iterator[VerifyFinding]:
     """Warn about each edited object that only new machines read, if a pool that uses it keeps its machines."""
-    edits: dict[int, _Edit] = {}  # by the `id` of the edited object
-    for (_, new), (_, old) in pairs:
+    # Two destinations can have objects of the same name, so objects are told apart by identity.
+    edits_by_id: dict[int, _InputEdit] = {}
+    for object_change in object_changes:
+        _, new = object_change.after
+        _, old = object_change.before
         if paths := changed_input_paths(new, old):
-            edits[id(new)] = _Edit(new, paths[0])
-    if not edits:
+            edits_by_id[id(new)] = _InputEdit(new, first_changed_field=paths[0])
+    if not edits_by_id:
         return
 
-    pools_by_input: dict[int, set[str]] = {}
+    pool_names_by_id: dict[int, set[str]] = {}
     for applier, pool in idle_pools:
-        for source in find_machine_inputs(after, applier, pool):
-            if id(source) in edits:
-                pools_by_input.setdefault(id(source), set()).add(pool.name)
+        for manifest in find_machine_inputs(after, applier, pool):
+            if id(manifest) in edits_by_id:
+                pool_names_by_id.setdefault(id(manifest), set()).add(pool.name)
 
-    for source_id, pools in pools_by_input.items():
-        source, path = edits[source_id]
-        remedy = "give it a new name" if source.group == BOOTSTRAP_GROUP else "refer to a template with a new name"
-        pool_names = join_truncated(sorted(pools))
-        text = f"{short_field_name(path)} has changed, but the machines of {pool_names} stay as they are"
-        yield make_warning(RULE, source, source.place(*path), f"{text}; to replace them, {remedy}")
+    for manifest_id, pool_names in pool_names_by_id.items():
+        yield _ignored_input_warning(edits_by_id[manifest_id], pool_names)
 
 
-def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:
-    """Yield each new template that nothing refers to, beside a pool that keeps another template of its kind."""
-    templates = list(_new_templates(after, pairs))
+def _ignored_input_warning(edit: _InputEdit, pool_names: set[str]) -> VerifyFinding:
+    field = short_field_name(edit.first_changed_field)
+    pools = join_truncated(sorted(pool_names))
+    remedy = "give it a new name" if edit.manifest.group == BOOTSTRAP_GROUP else "refer to a template with a new name"
+    text = f"{field} has changed, but the machines of {pools} stay as they are; to replace them, {remedy}"
+    return make_warning(RULE, edit.manifest, edit.manifest.place(*edit.first_changed_field), text)
+
+
+def _warn_of_unused_templates(after: Tree, object_changes: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:
+    """Warn about each new template that nothing refers to, if another template of its kind is still in use."""
+    templates = list(_new_templates(after, object_changes))
     if not templates:
         return
 
@@ -138,11 +148,12 @@ def _warn_of_unused_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Ite
             yield make_warning(RULE, template, template.place("metadata", "name"), text)
 
 
-def _new_templates(after: Tree, pairs: Iterable[ObjectChange]) -> Iterator[Object]:
+def _new_templates(after: Tree, object_changes: Iterable[ObjectChange]) -> Iterator[Object]:
     """Yield the templates that the range adds. One with a `${VARIABLE}` in its name is never applied as it is."""
-    existed_before = {id(manifest) for (_, manifest), _ in pairs}
+    kept_objects = [object_change.after for object_change in object_changes]
+    kept_ids = {id(manifest) for _applier, manifest in kept_objects}
     for _, manifest in after.checked_objects:
-        if id(manifest) in existed_before or CLUSTERCTL_VARIABLE in manifest.name:
+        if id(manifest) in kept_ids or CLUSTERCTL_VARIABLE in manifest.name:
             continue
         if manifest.is_machine_template or manifest.group == BOOTSTRAP_GROUP:
             yield manifest

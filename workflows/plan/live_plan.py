@@ -1,4 +1,7 @@
-"""Build the plan of a live cluster, which names each machine that would be replaced."""
+"""Build the plan of a live cluster, which names each machine that would be replaced.
+
+The input is a `RunPreview`: the state of the cluster, and what preflight, the first step of a run, would decide.
+"""
 
 from collections.abc import Iterable, Iterator
 from itertools import chain
@@ -33,14 +36,16 @@ from workflows.plan.range_analysis import RangeAnalysis
 
 
 def build_live_plan(preview: RunPreview, checks: Iterable[Insight] = (), analysis: RangeAnalysis | None = None) -> Plan:
-    """Build the plan for a live cluster. `checks` are the results of the health checks, and `analysis` the commits."""
+    """Build the plan for a live cluster.
+
+    `checks` are the results of the health checks. `analysis` is given if the plan also previews a git range.
+    """
     status = build_status(preview.situation)
-    insights = sort_by_severity((*collect_plan_notices(preview), *checks))
-    exit_code = preview.preflight_result.exit
-    if exit_code == Exit.DONE:
-        exit_code = exit_code_for(insights)
-    if exit_code != Exit.DONE:
-        insights = drop_submit_commands(insights)
+    notices = sort_by_severity((*collect_plan_notices(preview), *checks))
+    preflight_exit = preview.preflight_result.exit
+    exit_code = exit_code_for(notices) if preflight_exit == Exit.DONE else preflight_exit
+    if exit_code != Exit.DONE:  # do not suggest a run for a plan that is not feasible
+        notices = drop_submit_commands(notices)
 
     decision, sentence = _decision_and_sentence(preview)
     return Plan(
@@ -55,7 +60,7 @@ def build_live_plan(preview: RunPreview, checks: Iterable[Insight] = (), analysi
         version_to=status.version_to,
         left=status.left,
         pools=tuple(_outdated_pools(preview)),
-        insights=insights,
+        insights=notices,
         enforced=preview.is_enforced,
         gate=build_gate_status(preview.situation_with_waits, preview.situation_with_waits.poll),
         removals=tuple(map(describe_reduction, preview.pool_reductions)),
@@ -83,7 +88,8 @@ def _outdated_pools(preview: RunPreview) -> Iterator[PoolPlan]:
     poll = preview.poll
     pools = pools_in_order(poll) if poll.snapshot.gate else poll.pools
     for pool in pools:
-        if pool in poll.pools and is_outdated(poll.snapshot, pool):
+        is_covered_by_run = pool in poll.pools
+        if is_covered_by_run and is_outdated(poll.snapshot, pool):
             yield _after_scale_down(_pool_from_cluster(poll.snapshot, pool), preview.pool_reductions)
     for change in preview.exempt_pool_changes:
         yield pool_from_git(change, exempt=True)
@@ -92,28 +98,29 @@ def _outdated_pools(preview: RunPreview) -> Iterator[PoolPlan]:
 def _pool_from_cluster(snapshot: Snapshot, pool: Pool) -> PoolPlan:
     """Describe a live pool, with its outdated machines in the order in which they are replaced."""
     outdated = outdated_in_deletion_order(snapshot, pool)
-    differences = chain.from_iterable(machine.outdated_reasons for machine in outdated)
-
-    under_way = []
-    for machine in snapshot.machines_in_pool(pool):
-        if machine_phase(machine) in STEADY_PHASES:
-            continue
-        # A machine that is only down for maintenance is not being replaced.
-        if machine.in_place_update_message or not machines_in_maintenance([machine]):
-            under_way.append(machine.name)
+    outdated_reasons = chain.from_iterable(machine.outdated_reasons for machine in outdated)
 
     return PoolPlan(
         kind=pool.kind,
         name=pool.name,
         scope=pool.scope,
         replicas=pool.replicas,
-        why=tuple(dict.fromkeys((*differences, *pool.unknown_state_reasons))),
+        why=tuple(dict.fromkeys((*outdated_reasons, *pool.unknown_state_reasons))),
         machines=tuple(Going(name=machine.name, why=machine.outdated_reasons) for machine in outdated),
         in_order=is_order_predictable(pool, outdated),
-        under_way=tuple(under_way),
+        under_way=tuple(_names_being_replaced(snapshot, pool)),
         exempt=pool.is_exempt,
         **strategy_fields(pool),
     )
+
+
+def _names_being_replaced(snapshot: Snapshot, pool: Pool) -> Iterator[str]:
+    for machine in snapshot.machines_in_pool(pool):
+        if machine_phase(machine) in STEADY_PHASES:
+            continue
+        # A machine that is only down for maintenance is not being replaced.
+        if machine.in_place_update_message or not machines_in_maintenance([machine]):
+            yield machine.name
 
 
 def _after_scale_down(pool: PoolPlan, reductions: Iterable[PoolReduction]) -> PoolPlan:

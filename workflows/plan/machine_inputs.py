@@ -28,19 +28,25 @@ def find_machine_inputs(tree: Tree, applier: Applier, pool: Object) -> Iterator[
     for manifest in (pool, *templates):
         for name in list_secret_names(manifest):
             yield from _find_for_pool(tree, applier, pool, "Secret", name)
+        yield from _find_sidero_inputs(tree, applier, pool, manifest)
 
-        class_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name")
-        server_name = manifest.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name")
-        hosts = _find_for_pool(tree, applier, pool, "ServerClass", class_name)
-        hosts += _find_for_pool(tree, applier, pool, "Server", server_name)
-        for host in hosts:
-            yield host
-            # Sidero falls back to the Environment named `default`.
-            environment = host.root.text("spec", "environmentRef", "name") or "default"
-            yield from _find_for_pool(tree, applier, pool, "Environment", environment)
+
+def _find_sidero_inputs(tree: Tree, applier: Applier, pool: Object, template: Object) -> Iterator[Object]:
+    """Yield the ServerClass or Server that a template selects, and the Environment that it boots."""
+    class_name = template.root.text(*TEMPLATE_SPEC_PATH, "serverClassRef", "name")
+    server_name = template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name")
+    server_classes = _find_for_pool(tree, applier, pool, "ServerClass", class_name)
+    servers = _find_for_pool(tree, applier, pool, "Server", server_name)
+    for manifest in (*server_classes, *servers):
+        yield manifest
+        # Sidero falls back to the Environment named `default`.
+        environment = manifest.root.text("spec", "environmentRef", "name") or "default"
+        yield from _find_for_pool(tree, applier, pool, "Environment", environment)
 
 
 def _find_for_pool(tree: Tree, applier: Applier, pool: Object, kind: str, name: str) -> list[Object]:
+    """Return the objects of this kind and name that may be in the pool's namespace."""
+
     def is_match(candidate: Object) -> bool:
         return candidate.kind == kind and may_be_same_namespace(candidate.namespace, pool.namespace)
 
@@ -48,19 +54,25 @@ def _find_for_pool(tree: Tree, applier: Applier, pool: Object, kind: str, name: 
 
 
 def changed_input_paths(new: Object, old: Object) -> list[FieldPath]:
-    """Return what has changed in an object that may configure a machine when it is created, and not afterwards."""
-    paths: list[FieldPath] = []
+    """Return the changed fields of an object that are read only when a machine is created."""
     if new.group == BOOTSTRAP_GROUP and not is_immutable(new):
-        new_spec = comparable_spec(new, old)
-        old_spec = comparable_spec(old)
-        for path in find_template_edits(new, old):
-            path_in_spec = path[1:]
-            # In a list of kubeadm arguments, this names the argument instead of its index.
-            for named_path in find_changed_arguments(new_spec, old_spec, path_in_spec):
-                paths.append(("spec", *named_path))
-    else:
-        for field in _fields_read_at_creation(new):
-            paths += find_differences(value_at(new.plain_data, *field), value_at(old.plain_data, *field), field)
+        return _changed_bootstrap_paths(new, old)
+
+    paths: list[FieldPath] = []
+    for field in _fields_read_at_creation(new):
+        paths += find_differences(value_at(new.plain_data, *field), value_at(old.plain_data, *field), field)
+    return paths
+
+
+def _changed_bootstrap_paths(new: Object, old: Object) -> list[FieldPath]:
+    """Return the changed fields of a bootstrap template. A kubeadm argument appears by name instead of by index."""
+    new_spec = comparable_spec(new, old)
+    old_spec = comparable_spec(old)
+    paths: list[FieldPath] = []
+    for path in find_template_edits(new, old):
+        path_in_spec = path[1:]
+        for named_path in find_changed_arguments(new_spec, old_spec, path_in_spec):
+            paths.append(("spec", *named_path))
     return paths
 
 

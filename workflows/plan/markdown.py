@@ -29,12 +29,12 @@ def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterato
         yield _escape(headline_without_plans(document))
         yield ""
     for plan in plans:
-        for block in _blocks(plan):
+        for block in _cluster_blocks(plan):
             yield from block
             yield ""
 
-    for insight in collapse_repeated_notices(document):
-        yield from _bullet(insight)
+    for notice in collapse_repeated_notices(document):
+        yield from _notice_lines(notice)
 
     if files and document.files:
         rows = [_row(_escape(file.path), file.status, _escape(file.why)) for file in document.files]
@@ -42,7 +42,7 @@ def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterato
         yield from _table(("file", "status", "because"), rows)
 
 
-def _blocks(plan: Plan) -> Iterator[list[str]]:
+def _cluster_blocks(plan: Plan) -> Iterator[list[str]]:
     """Yield the heading, the summary and the table of one cluster, each as a list of lines."""
     yield [f"### {_escape(format_title(plan))}"]
     yield [_escape(format_headline(plan))]
@@ -61,25 +61,25 @@ def _pool_row(pool: PoolPlan) -> str:
     for number, machine in enumerate(pool.machines, 1):
         position = number if pool.in_order else "-"
         machines.append(f"{position} {_escape(machine.name)}")
-    causes = [_escape(reason) for reason in truncate_reasons(pool.why)]
-    return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(causes))
+    reasons = [_escape(reason) for reason in truncate_reasons(pool.why)]
+    return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(reasons))
 
 
 def _removal_row(removal: PoolRemoval) -> str:
     return _row(_escape(f"{removal.kind} {removal.name}"), describe_removal(removal), _escape(removal.why))
 
 
-def _bullet(insight: Insight) -> Iterator[str]:
+def _notice_lines(notice: Insight) -> Iterator[str]:
     """Yield a notice as a list item, with its commands in a code block below it."""
-    symbol, _style = LEVEL_MARKS[insight.level]
-    mark = "" if insight.level is Level.INFO else f"{symbol} "
-    cause = f"{insight.what} [{insight.rule}]" if insight.rule else insight.what
-    text = ". ".join(sentence for sentence in (cause, insight.impact) if sentence)
+    symbol, _style = LEVEL_MARKS[notice.level]
+    mark = "" if notice.level is Level.INFO else f"{symbol} "
+    cause = f"{notice.what} [{notice.rule}]" if notice.rule else notice.what
+    text = ". ".join(sentence for sentence in (cause, notice.impact) if sentence)
     yield f"- {mark}{_escape(text)}"
 
-    if insight.commands:
+    if notice.commands:
         yield ""
-        for line in ("```sh", *insight.commands, "```"):
+        for line in ("```sh", *notice.commands, "```"):
             yield f"  {line}"
 
 

@@ -40,14 +40,14 @@ def distinct_findings(
     postponed_pools: set[str] = set()
     for cluster_key in gated:
         postponed_pools.update(_postponed_pools(rollouts.get(cluster_key, []), exempt[cluster_key]))
-    all_gated = rollouts.keys() <= gated.keys()
+    all_gated = all(cluster_key in gated for cluster_key in rollouts)
 
     distinct: dict[tuple[str, str | None, str], VerifyFinding] = {}
     for finding in findings:
         # This rule reports the same text for each pool, and the text names them all, so one finding is enough.
         subject = None if finding.rule == "parallel-deployments" else finding.subject
         key = (finding.rule, subject, finding.description)
-        distinct.setdefault(key, _adjust_level(finding, postponed_pools, gated=all_gated))
+        distinct.setdefault(key, _adjust_severity(finding, postponed_pools, all_gated=all_gated))
     return list(distinct.values())
 
 
@@ -65,10 +65,10 @@ def _postponed_pools(changes: list[PoolChange], exempt: tuple[str, ...]) -> list
     return unsupported
 
 
-def _adjust_level(finding: VerifyFinding, postponed_pools: set[str], *, gated: bool) -> VerifyFinding:
+def _adjust_severity(finding: VerifyFinding, postponed_pools: set[str], *, all_gated: bool) -> VerifyFinding:
     """Lower the finding to a warning if, thanks to the gate, it does not prevent the rollout."""
     # If the sync waves are in the wrong order, the gate still holds the machines. At worst, a run must be submitted.
-    if gated and finding.rule == "waves":
+    if all_gated and finding.rule == "waves":
         return replace(finding, severity=Severity.WARNING)
 
     is_strategy_error = finding.severity is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
@@ -95,24 +95,27 @@ def removal_notices(
     gaps: dict[ClusterKey, list[GateGap]],
     exempt: PoolNamesByCluster,
 ) -> Iterator[Insight]:
-    """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
+    """Yield what is wrong with deleting these machines, and what `protect` would reject or hold.
+
+    `gaps` has the pools that the gate's admission policy misses, and `exempt` those that are left out on purpose.
+    """
     yield from lost_etcd_member_notices(after, removals)
 
     yield from _protection_and_deletion_notices(after, before, removals, gaps)
 
-    gated_removals = {}
-    for cluster_key, cluster_removals in removals.items():
+    gated_reductions = {}
+    for cluster_key, cluster_reductions in removals.items():
         if Scope.CONTROL_PLANE not in exempt[cluster_key]:
-            gated_removals[cluster_key] = cluster_removals
-    yield from _control_plane_size_errors(after, gated_removals)
+            gated_reductions[cluster_key] = cluster_reductions
+    yield from _control_plane_size_errors(after, gated_reductions)
 
 
 def _protection_and_deletion_notices(
-    after: Tree, before: Tree, removals: dict[ClusterKey, list[PoolReduction]], gaps: dict[ClusterKey, list[GateGap]]
+    after: Tree, before: Tree, reductions: dict[ClusterKey, list[PoolReduction]], gaps: dict[ClusterKey, list[GateGap]]
 ) -> Iterator[Insight]:
     """Yield what `protect` would reject or hold, and then the deleted pools of the clusters without a rejection."""
-    admitted_removals = dict(removals)
-    for cluster_key, notices in protection.protection_notices_from_git(after, before, removals).items():
+    admitted_reductions = dict(reductions)
+    for cluster_key, notices in protection.protection_notices_from_git(after, before, reductions).items():
         rejections = protection.keep_rejections(notices)
         is_gate_broken = any(gap.contradicts_config for gap in gaps[cluster_key])
         # A broken gate holds nothing, but the rejections come from separate policies and still apply.
@@ -120,30 +123,30 @@ def _protection_and_deletion_notices(
             yield from rejections
         else:
             yield from notices
-        if rejections:  # the machines stay
-            del admitted_removals[cluster_key]
-    yield from deleted_pool_notices(admitted_removals)
+        if rejections:  # the machines stay, so a notice that they are deleted would be wrong
+            del admitted_reductions[cluster_key]
+    yield from deleted_pool_notices(admitted_reductions)
 
 
-def _control_plane_size_errors(after: Tree, removals: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
+def _control_plane_size_errors(after: Tree, reductions: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
     remaining_clusters = {
         cluster_key_of(after, (applier, manifest))
         for applier, manifest in after.checked_objects
         if has_machines(manifest)
     }
-    for cluster_key in sorted(removals.keys() & remaining_clusters):
-        for removal in removals[cluster_key]:
-            if removal.scope is not Scope.CONTROL_PLANE:
+    for cluster_key in sorted(reductions.keys() & remaining_clusters):
+        for reduction in reductions[cluster_key]:
+            if reduction.scope is not Scope.CONTROL_PLANE:
                 continue
-            if removal.kind == MACHINE_KIND or removal.deletes_pool:
+            if reduction.kind == MACHINE_KIND or reduction.deletes_pool:
                 continue  # `lost_etcd_member_notices` and `deleted_pool_notices` report these
-            if removal.remaining_count is not None and removal.remaining_count < MIN_ETCD_MEMBERS:
-                pool = f"{removal.kind} {removal.name}"
+            if reduction.remaining_count is not None and reduction.remaining_count < MIN_ETCD_MEMBERS:
+                pool = f"{reduction.kind} {reduction.name}"
                 yield Insight(
                     level=Level.ERROR,
                     rule="control-plane-size",
-                    what=f"{pool}: {removal.remaining_count} of its machines would remain, must be 3 or more",
+                    what=f"{pool}: {reduction.remaining_count} of its machines would remain, must be 3 or more",
                     impact="With fewer, etcd tolerates no failure and no rollout is possible without a spare machine.",
                 )
 

@@ -32,6 +32,7 @@ def unmet_precondition_notices(poll: Poll) -> Iterator[Insight]:
     yield from _unguarded_volume_notices(poll)
     yield from _per_machine_notices(poll)
     yield from _unchecked_precondition_notices(poll)
+    yield from _disabled_probe_notices(poll)
 
 
 def _unguarded_volume_notices(poll: Poll) -> Iterator[Insight]:
@@ -72,16 +73,19 @@ def _per_machine_notices(poll: Poll) -> Iterator[Insight]:
 
 
 def _unchecked_precondition_notices(poll: Poll) -> Iterator[Insight]:
-    for note in unchecked_preconditions(poll):
-        if note.rule == UNGUARDED_RULE and note.key == WARNING_KEY:
+    for finding in unchecked_preconditions(poll):
+        is_warning = finding.key == WARNING_KEY
+        if is_warning and finding.rule == UNGUARDED_RULE:
             continue  # `_unguarded_volume_notices` reports it
-        level = Level.WARNING if note.key == WARNING_KEY else Level.INFO
-        yield notice_from_finding(level, note)
+        yield notice_from_finding(Level.WARNING if is_warning else Level.INFO, finding)
 
+
+def _disabled_probe_notices(poll: Poll) -> Iterator[Insight]:
+    """List the disabled probes by their keys in rollout.yaml, if the run has machines to replace."""
     if any(pool in poll.pools for pool in pools_to_replace(poll.snapshot)):
-        keys = [f"preconditions.{probe}" for probe in disabled_probes(poll)]
-        if keys:
-            yield Insight(level=Level.INFO, what=f"Not checked: {', '.join(keys)}")
+        config_keys = [f"preconditions.{probe}" for probe in disabled_probes(poll)]
+        if config_keys:
+            yield Insight(level=Level.INFO, what=f"Not checked: {', '.join(config_keys)}")
 
 
 def _is_unguarded_volume(outcome: PreconditionOutcome) -> bool:
@@ -102,8 +106,8 @@ def _describe_impact(poll: Poll, outcome: PreconditionOutcome) -> str:
 def _probe_to_enable(poll: Poll, outcome: PreconditionOutcome) -> Probe | None:
     """Return the probe that runs would need in order to see the outcome, or None if they see it already."""
     enabled = parse_probes(poll.parameters.preconditions)
-    results = poll.snapshot.probe_results.outcomes_by_probe
-    if any(outcome in results.get(probe, ()) for probe in enabled):
+    outcomes_by_probe = poll.snapshot.probe_results.outcomes_by_probe
+    if any(outcome in outcomes_by_probe.get(probe, ()) for probe in enabled):
         return None
     for probe, rules in RULES_BY_PROBE.items():
         if outcome.rule in rules:

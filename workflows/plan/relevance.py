@@ -36,31 +36,34 @@ from workflows.verify.tree import APPLIER_KIND_PATTERN, Tree
 
 
 @dataclass(frozen=True)
-class _Reach:
+class _RangeImpact:
     """The relevant appliers, and what the range changes in them."""
 
     appliers: list[Applier]
-    labels_with_machine_changes: set[str]
-    labels_with_file_changes: set[str]
-    needs_suppliers: bool
+    names_with_machine_changes: set[str]
+    """The display names of the appliers whose pools roll out, or whose machine manifests are edited."""
+    names_with_file_changes: set[str]
+    """The display names of the appliers in which the range changes anything."""
+    shows_supplier_errors: bool
+    """True if a pool rolls out, or if nothing applies a changed machine manifest."""
 
 
 def classify_build_problems(
-    accounting: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
+    tracer: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
 ) -> Iterator[CandidateFinding]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
-    `accounting` holds the objects, files and appliers that the range changes.
+    `tracer` holds the objects, files and appliers that the range changes.
     `rolling_appliers` are the appliers of the pools that roll out.
     """
     problems = list(dict.fromkeys(check_build_errors(after)))
     if not problems:
         return
 
-    reach = _find_reach(accounting, after, before, rolling_appliers)
-    range_problems = set(_applier_problems(after, before, reach))
-    range_problems.update(_relevant_parse_problems(after, before, accounting.git_range.changed_files))
-    supplier_errors = set(_errors_of_suppliers(after, reach.appliers)) if reach.needs_suppliers else set()
+    impact = _find_impact(tracer, after, before, rolling_appliers)
+    range_problems = set(_applier_problems(after, before, impact))
+    range_problems.update(_relevant_parse_problems(after, before, tracer.git_range.changed_files))
+    supplier_errors = set(_errors_of_suppliers(after, impact.appliers)) if impact.shows_supplier_errors else set()
 
     for problem in problems:
         if problem in range_problems:
@@ -71,38 +74,40 @@ def classify_build_problems(
             yield CandidateFinding(problem, is_relevant=False)
 
 
-def _find_reach(accounting: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]) -> _Reach:
-    changes = [change for change in accounting.differences if classify_resource(change.latest_object) is Role.MACHINE]
+def _find_impact(
+    tracer: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
+) -> _RangeImpact:
+    changes = [change for change in tracer.differences if classify_resource(change.latest_object) is Role.MACHINE]
     changed_paths = [change.latest_object.file_path for change in changes if change.after]
     unlisted_files = [path for path in changed_paths if path not in after.used_files]
     relevance = find_relevant_appliers(after, before, unlisted_files)
 
-    rolling_labels = {applier.display_name for applier in rolling_appliers}
-    edited_labels = {change.applier.display_name for change in changes}
-    return _Reach(
+    rolling_names = {applier.display_name for applier in rolling_appliers}
+    edited_names = {change.applier.display_name for change in changes}
+    return _RangeImpact(
         appliers=[applier for applier in after.checked_appliers if applier.display_name in relevance.all_labels],
-        labels_with_machine_changes=(rolling_labels | edited_labels) & relevance.direct_labels,
-        labels_with_file_changes=accounting.changed_applier_labels,
-        needs_suppliers=bool(rolling_appliers or unlisted_files),
+        names_with_machine_changes=(rolling_names | edited_names) & relevance.direct_labels,
+        names_with_file_changes=tracer.changed_applier_labels,
+        shows_supplier_errors=bool(rolling_appliers or unlisted_files),
     )
 
 
-def _applier_problems(after: Tree, before: Tree, reach: _Reach) -> Iterator[VerifyFinding]:
+def _applier_problems(after: Tree, before: Tree, impact: _RangeImpact) -> Iterator[VerifyFinding]:
     """Yield the problems of the relevant appliers that concern the range.
 
     An error counts if it is new, or if the range changes its applier. A warning counts only if the range changes the
     applier's machines.
     """
-    old_problems = {fingerprint(problem) for problem in check_build_errors(before)}
-    # A source that could not be read before the range either, such as a remote base, is no news. It is matched by
+    old_fingerprints = {fingerprint(problem) for problem in check_build_errors(before)}
+    # A source that could not be read before the range either, such as a remote base, is left out. It is matched by
     # its text, because its applier may have been renamed.
-    old_unread_texts = {problem.message for problem in old_problems if problem.rule == "unread"}
-    for applier in reach.appliers:
-        changes_machines = applier.display_name in reach.labels_with_machine_changes
-        is_changed = changes_machines or applier.display_name in reach.labels_with_file_changes
+    old_unread_texts = {problem.message for problem in old_fingerprints if problem.rule == "unread"}
+    for applier in impact.appliers:
+        changes_machines = applier.display_name in impact.names_with_machine_changes
+        is_changed = changes_machines or applier.display_name in impact.names_with_file_changes
         for problem in _problems_of(after, applier):
             if problem.severity is Severity.ERROR:
-                if is_changed or fingerprint(problem) not in old_problems:
+                if is_changed or fingerprint(problem) not in old_fingerprints:
                     yield problem
             elif changes_machines and fingerprint(problem).message not in old_unread_texts:
                 yield problem
@@ -110,7 +115,7 @@ def _applier_problems(after: Tree, before: Tree, reach: _Reach) -> Iterator[Veri
 
 def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[VerifyFinding]:
     for applier in appliers:
-        if any(has_machines(resource) for resource in applier.objects):
+        if any(has_machines(manifest) for manifest in applier.objects):
             continue  # an applier with pools of its own is not a mere supplier
         for problem in _problems_of(tree, applier):
             if problem.severity is Severity.ERROR:
@@ -125,10 +130,10 @@ def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:
             yield from tree.document_cache.findings_by_path.get(path, ())
 
 
-def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[VerifyFinding]:
+def _relevant_parse_problems(after: Tree, before: Tree, changed_files: Collection[str]) -> Iterator[VerifyFinding]:
     """Yield the syntax errors of the changed files that may define or patch a relevant object."""
     for path, problems in after.document_cache.findings_by_path.items():
-        if path not in changed:
+        if path not in changed_files:
             continue
         # A kustomization or an applier may bring or patch any object.
         text = after.document_cache.read_text(path) or ""
@@ -139,6 +144,6 @@ def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]
 
 def _has_relevant_objects(tree: Tree, path: str) -> bool:
     return any(
-        is_relevant_object(resource) or is_host_inventory(resource)
-        for resource in tree.document_cache.read_objects(path)
+        is_relevant_object(manifest) or is_host_inventory(manifest)
+        for manifest in tree.document_cache.read_objects(path)
     )

@@ -11,7 +11,8 @@ For example, the Kustomization `cluster` applies a control plane, and substitute
 `settings` applies. Then `cluster` is direct, and `settings` is its supplier.
 
 Both ends of the git range, `before` and `after`, are searched, because a build that a commit breaks may no longer show
-its objects. Appliers are matched between the two by their *label*, a name such as "Application homelab".
+its objects. Appliers are matched between the two by their *label*: the `display_name`, such as
+"Application homelab".
 """
 
 import re
@@ -91,14 +92,14 @@ def _secret_files(tree: Tree) -> set[str]:
 
 def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
     """Return whether the applier has a relevant object, or an unrendered or broken file that seems to have one."""
-    unparsed = tree.document_cache.findings_by_path.keys() & applier.file_paths
+    unparsed_files = tree.document_cache.findings_by_path.keys() & applier.file_paths
     if may_have_unread_manifests(applier):
         _, texts = read_applier_inputs(tree, applier)
         if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
     if any(is_relevant_object(resource) for resource in applier.objects):
         return True
-    return any(may_be_relevant_file(tree, path) for path in unparsed)
+    return any(may_be_relevant_file(tree, path) for path in unparsed_files)
 
 
 def is_relevant_object(resource: Object) -> bool:
@@ -114,7 +115,7 @@ def is_host_inventory(resource: Object) -> bool:
 def may_be_relevant_file(tree: Tree, path: str) -> bool:
     """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
     text = tree.document_cache.read_text(path)
-    if text is None:
+    if text is None:  # the file does not exist
         return False
     is_unreadable = not text
     return is_unreadable or bool(_CLUSTER_API_MANIFEST.search(text))
@@ -122,23 +123,23 @@ def may_be_relevant_file(tree: Tree, path: str) -> bool:
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
     """Return the labels, and those of their direct and indirect suppliers."""
-    result = set(labels)
-    added = labels
-    while added:
-        added = set(_suppliers(tree, added)) - result
-        result |= added
-    return result
+    all_labels = set(labels)
+    new_labels = labels
+    while new_labels:
+        new_labels = set(_suppliers(tree, new_labels)) - all_labels
+        all_labels |= new_labels
+    return all_labels
 
 
 def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
-    """Yield the appliers on which one of these depends, or that read its manifest or an object that it names."""
+    """Yield the labels of the immediate suppliers of these appliers."""
     consumers = [applier for applier in tree.checked_appliers if applier.display_name in labels]
     manifests = [applier.manifest for applier in consumers if applier.manifest]
-    files = set()
+    input_files = set()
     dependencies = set()
     for manifest in manifests:
-        files.add(manifest.file_path)
-        files.update(resource.file_path for resource in find_referenced_objects(tree, manifest))
+        input_files.add(manifest.file_path)
+        input_files.update(resource.file_path for resource in find_referenced_objects(tree, manifest))
         for dependency in manifest.root.items("spec", "dependsOn"):
             dependencies.add((manifest.kind, dependency.text("name")))
 
@@ -146,5 +147,5 @@ def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
         is_dependency = False
         if applier.manifest:
             is_dependency = (applier.manifest.kind, applier.manifest.name) in dependencies
-        if is_dependency or applier.file_paths & files:
+        if is_dependency or applier.file_paths & input_files:
             yield applier.display_name

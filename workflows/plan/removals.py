@@ -50,13 +50,15 @@ def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[Poo
 
 def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield the pools that shrink or leave a topology, among the manifests that both commits have."""
-    for (applier, new), (_, old) in pair_with_base_objects(after, before):
+    for change in pair_with_base_objects(after, before):
+        _, new = change.after
+        _, old = change.before
         if not pruned.has_machines(new):
             continue
         new_pools = declared_pools(new)
         for key, old_pool in declared_pools(old).items():
             if reduction := _scale_down(new, new_pools.get(key), old_pool):
-                cluster_key = cluster_key_of(after, (applier, new))
+                cluster_key = cluster_key_of(after, change.after)
                 yield cluster_key, replace(reduction, is_from_topology=new.is_kind(CLUSTER))
 
 
@@ -97,6 +99,7 @@ def _dropped_pools(
         else:
             reason = _why_kept(applier, manifest, pruner)
             pools = declared_pools(manifest)
+            # A `remaining_count` of None marks a pool that leaves git but keeps its machines.
             reductions = [pool.reduction(remaining_count=None, reason=reason) for pool in pools.values()]
         for reduction in reductions:
             yield cluster_key, replace(reduction, drops_cluster=is_cluster)
@@ -109,23 +112,29 @@ def _why_deleted(applier: Applier, manifest: Object, pruner: Object | None) -> s
 
 
 def _why_kept(applier: Applier, manifest: Object, pruner: Object | None) -> str:
-    reason = f"{manifest} is no longer applied, and {pruner or 'its applier'} does not prune it"
+    """Explain why the machines of a dropped pool stay. `pruner` is the applier's manifest after the commits."""
     is_argo_cd = pruner is not None and pruner.kind == "Application"
     is_kept_by_owner = is_argo_cd and not manifest.is_kind(CLUSTER)
     if is_kept_by_owner and predict_pruning(manifest, applier.manifest, pruner) is not PruneOutcome.KEPT:
-        reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
-    return f"{reason}: its machines stay until it is deleted"
+        return (
+            f"{manifest} is no longer applied, and {pruner} does not prune it, because Argo CD prunes nothing that "
+            "has an owner, and its Cluster owns it: its machines stay until it is deleted"
+        )
+    return (
+        f"{manifest} is no longer applied, and {pruner or 'its applier'} does not prune it: "
+        "its machines stay until it is deleted"
+    )
 
 
 def _torn_down_pools(
     after: Tree, before: Tree, pools_by_cluster: dict[ClusterKey, PoolsByKey]
 ) -> Iterator[tuple[ClusterKey, PoolReduction]]:
     """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
-    for cause in find_teardowns(after, before):
-        if cause.prune_outcome is not PruneOutcome.DELETED:
+    for teardown in find_teardowns(after, before):
+        if teardown.prune_outcome is not PruneOutcome.DELETED:
             continue
-        reason = f"{cause.removed_object} is no longer applied: all its machines are deleted at once if it is pruned"
-        for applier, manifest in cause.lost_objects:
+        reason = f"{teardown.removed_object} is no longer applied: all its machines are deleted at once if it is pruned"
+        for applier, manifest in teardown.lost_objects:
             if not pruned.has_machines(manifest):
                 continue
             cluster_key = cluster_key_of(before, (applier, manifest))

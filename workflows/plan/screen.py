@@ -33,16 +33,16 @@ def render_plan(document: Plan | Commits, width: int, *, files: bool = False) ->
 
     With `files`, the output ends with the status of each changed file.
     """
-    blocks = list(_blocks(document, width))
+    paragraphs = list(_paragraphs(document, width))
     if files:
-        blocks.append(_file_lines(document, width))
-    for index, block in enumerate(blocks):
+        paragraphs.append(_file_lines(document, width))
+    for index, paragraph in enumerate(paragraphs):
         if index > 0:
             yield _BLANK_LINE
-        yield from block
+        yield from paragraph
 
 
-def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
+def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
     """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
     if not list_cluster_plans(document):
         yield _wrap(headline_without_plans(document), width)
@@ -54,8 +54,8 @@ def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLin
             yield _removal_lines(removal, width)
 
     now = document.looked_at if isinstance(document, Plan) else None
-    for insight in collapse_repeated_notices(document):
-        yield render_notice(insight, now, width)
+    for notice in collapse_repeated_notices(document):
+        yield render_notice(notice, now, width)
 
 
 def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:
@@ -79,6 +79,7 @@ def format_replacement_order(document: Plan | Commits) -> str:
                 replaced += [machine.name for machine in pool.machines]
             else:
                 replaced.append(pool.name)
+        # `deleted` is None if a pool of unknown size is deleted, so only 0 means that every machine stays.
         shrunk += [removal.name for removal in plan.removals if removal.deleted != 0]
     return "\n".join(dict.fromkeys(replaced + shrunk))
 

@@ -37,11 +37,11 @@ def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) ->
     try:
         controllers = cluster.list(DEPLOYMENT, _ALL_NAMESPACES, CORE_PROVIDER_SELECTOR, dict)
     except KubeError as error:
-        yield _in_place_unknown(str(error))
+        yield _unknown_feature_gate_notice(str(error))
         return
 
     if not controllers:
-        yield _in_place_unknown(f"no Deployment has the label {CORE_PROVIDER_SELECTOR}")
+        yield _unknown_feature_gate_notice(f"no Deployment has the label {CORE_PROVIDER_SELECTOR}")
     for controller in controllers:
         if has_feature_gate(controller, IN_PLACE_FEATURE):
             text = f"{IN_PLACE_FEATURE} is on in {describe_object(controller)}, and this cluster has a storage entry"
@@ -49,7 +49,7 @@ def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) ->
             return
 
 
-def _in_place_unknown(reason: str) -> Insight:
+def _unknown_feature_gate_notice(reason: str) -> Insight:
     return Insight(
         level=Level.INFO,
         what=f"Whether {IN_PLACE_FEATURE} is on is unknown: {reason}",
@@ -63,16 +63,16 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
     checks = storage_entry_checks(entry)
     yield _summarize_entry(entry, profile)
 
-    reads = [_read_grant(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
-    reads += profile.read_access_rules
+    read_rules = [_read_rule(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
+    read_rules += profile.read_access_rules
     if profile.steps:
-        reads += STEP_READ_GRANTS
+        read_rules += STEP_READ_GRANTS
 
     sections = {
         "checks": [f"{check.name} for {_format_seconds(check.stable_seconds)}" for check in checks],
         "steps": [f"{phase}: {step.summary}" for phase, step in profile.steps.items()],
         "waivers": list(profile.pdb_waivers),
-        "permissions to read": _describe_permissions(reads),
+        "permissions to read": _describe_permissions(read_rules),
         "permissions to change": _describe_permissions(profile.write_access_rules),
     }
     for title, lines in sections.items():
@@ -83,16 +83,16 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
 def _summarize_entry(entry: StorageEntry, profile: StorageProfile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
     if entry.disks is Disks.WIPED and profile.needs_write_access:
-        fate = f"discarded after {_format_seconds(entry.grace_seconds)}"
+        retention = f"discarded after {_format_seconds(entry.grace_seconds)}"
     else:
-        fate = "never discarded"
-    summary = f"{namespaces}, disks {entry.disks}, copies are {fate}"
+        retention = "never discarded"
+    summary = f"{namespaces}, disks {entry.disks}, copies are {retention}"
     if profile.testing_caveat:
         summary += f"; {profile.testing_caveat}"
     return summary
 
 
-def _read_grant(source: ObjectCheck) -> AccessRule:
+def _read_rule(source: ObjectCheck) -> AccessRule:
     """Return the RBAC permission that a check needs in order to read its objects."""
     group, _, _version = source.api_version.rpartition("/")
     resources = (source.resource,)
@@ -101,15 +101,15 @@ def _read_grant(source: ObjectCheck) -> AccessRule:
     return AccessRule(group, resources, verbs=("list",), namespace=source.namespace)
 
 
-def _describe_permissions(grants: Iterable[AccessRule]) -> list[str]:
-    """Describe the grants. Those that differ only in their resources share a phrase."""
+def _describe_permissions(rules: Iterable[AccessRule]) -> list[str]:
+    """Return phrases such as "get, list pods, services in rook". Rules that differ only in resources share one."""
     resources_by_access: dict[tuple[str, str], list[str]] = {}
-    for grant in grants:
-        verbs = ", ".join(grant.verbs)
-        qualifier = f" in {grant.namespace}" if grant.namespace else ""
-        if grant.amounts_to_admin:
+    for rule in rules:
+        verbs = ", ".join(rule.verbs)
+        qualifier = f" in {rule.namespace}" if rule.namespace else ""
+        if rule.amounts_to_admin:
             qualifier += " (amounts to admin)"
-        resources_by_access.setdefault((verbs, qualifier), []).extend(_resource_names(grant))
+        resources_by_access.setdefault((verbs, qualifier), []).extend(_resource_names(rule))
 
     phrases = []
     for (verbs, qualifier), resources in resources_by_access.items():
@@ -118,10 +118,10 @@ def _describe_permissions(grants: Iterable[AccessRule]) -> list[str]:
     return phrases
 
 
-def _resource_names(grant: AccessRule) -> list[str]:
-    group = f".{grant.group}" if grant.group else ""
-    names = f" ({', '.join(grant.names)})" if grant.names else ""
-    return [f"{resource}{group}{names}" for resource in grant.resources]
+def _resource_names(rule: AccessRule) -> list[str]:
+    group = f".{rule.group}" if rule.group else ""
+    names = f" ({', '.join(rule.names)})" if rule.names else ""
+    return [f"{resource}{group}{names}" for resource in rule.resources]
 
 
 def _format_seconds(seconds: int) -> str:

@@ -33,14 +33,24 @@ NOT_CHECKED_OFFLINE = ("the cluster's health", *NOT_CHECKED_FOR_COMMITS)
 
 def headline_without_plans(document: Plan | Commits) -> str:
     """Return the summary of a range in which no cluster is known to have machines to replace or remove."""
-    is_feasible = document.exit == 0
+    is_feasible = _is_feasible(document)
     if document.hosts and not is_feasible:
         return f"{document.commits}: not feasible: {_describe_lost_hosts(document)}"
+
     if document.unread:
-        verdict = "" if is_feasible else "not feasible, and "
-        return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {join_truncated(document.unread)}"
-    verdict = "" if is_feasible else "not feasible, although "
-    return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts_suffix(document)}"
+        unread = join_truncated(document.unread)
+        if is_feasible:
+            return f"{document.commits}: {CANNOT_TELL}; not read: {unread}"
+        return f"{document.commits}: not feasible, and {CANNOT_TELL}; not read: {unread}"
+
+    charts = _unrendered_charts_suffix(document)
+    if is_feasible:
+        return f"{document.commits}: no machine is replaced{charts}"
+    return f"{document.commits}: not feasible, although no machine is replaced{charts}"
+
+
+def _is_feasible(document: Plan | Commits) -> bool:
+    return document.exit == 0
 
 
 def _unrendered_charts_suffix(plan: Plan | Commits) -> str:
@@ -76,9 +86,9 @@ def format_headline(plan: Plan) -> str:
     unread = f"; not read: {join_truncated(plan.unread)}" if plan.unread else ""
     may_start = not plan.decision or plan.decision == Decision.ROLL  # an offline plan has no decision
     is_rolling = bool(plan.pools) and may_start
-    is_feasible = plan.exit == 0
+    is_feasible = _is_feasible(plan)
     if is_feasible and not is_rolling and not plan.removals:
-        if unread:  # the sentence of preflight would read as an all-clear
+        if plan.unread:  # `plan.sentence` ignores these changes, and would read as an all-clear
             return f"{CANNOT_TELL}{unread}"
         return plan.sentence + _unrendered_charts_suffix(plan)
 
@@ -112,9 +122,10 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
     to_replace = f"{format_count(sum(rolling_counts), 'machine')} to replace"
     is_empty = not (plan.pools or plan.removals or plan.unread)
     if len(rolling_counts) > 1:
-        is_ordered = plan.enforced or plan.sequential
-        order = ", in the order below" if is_ordered else " at the same time"
-        yield f"{to_replace} in {len(rolling_counts)} pools{order}"
+        if plan.enforced or plan.sequential:
+            yield f"{to_replace} in {len(rolling_counts)} pools, in the order below"
+        else:
+            yield f"{to_replace} in {len(rolling_counts)} pools at the same time"
     elif rolling_counts or is_empty:
         yield to_replace
 
@@ -129,7 +140,7 @@ def _not_checked_suffix(plan: Plan) -> str:
     subjects = []
     if plan.not_checked:
         subjects.append(join_truncated(plan.not_checked))
-    if plan.commits and plan.exit == 0:
+    if plan.commits and _is_feasible(plan):
         subjects += NOT_CHECKED_FOR_COMMITS if _is_live(plan) else NOT_CHECKED_OFFLINE
     return f"; not checked: {', '.join(subjects)}" if subjects else ""
 

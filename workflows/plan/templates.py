@@ -65,17 +65,18 @@ def find_missing_templates(
     For the `rolling_clusters`, yield every missing template. For other clusters, yield only those that were not
     already missing before the change.
     """
-    # Several appliers can apply one manifest, so the key identifies both.
+    # Several appliers can apply one manifest, so its earlier version is looked up by the identity of both.
     old_versions = {}
-    for (applier, manifest), old_version in pair_with_base_objects(after, before):
-        old_versions[id(applier), id(manifest)] = old_version
+    for change in pair_with_base_objects(after, before):
+        applier, manifest = change.after
+        old_versions[id(applier), id(manifest)] = change.before
 
     for applier, manifest in after.checked_objects:
         if not has_machines(manifest):
             continue
         cluster_key = cluster_key_of(after, (applier, manifest))
-        old = old_versions.get((id(applier), id(manifest)))
-        old_templates = _used_templates(before, *old) if old else {}
+        old_version = old_versions.get((id(applier), id(manifest)))
+        old_templates = _used_templates(before, *old_version) if old_version else {}
         references = _template_references(after, applier, manifest)
         references_by_text = {str(reference): reference for reference in references}
 
@@ -130,6 +131,7 @@ def _predecessors(
     if str(reference) in old_templates:
         return [old_templates[str(reference)]]
 
+    # An old template in the API group of another current reference was replaced by that reference, not by this one.
     groups_of_other_templates = {other.group for other in references_by_text.values()}
     groups_of_other_templates.discard(reference.group)
     no_longer_used = [old for text, old in old_templates.items() if text not in references_by_text]
@@ -167,15 +169,15 @@ def _is_certainly_missing(
     if CLUSTERCTL_VARIABLE in reference.name:  # the real name is unknown
         return False
 
-    former_identities = set()
+    predecessor_applier_ids = set()
     for template in predecessors:
-        for former_applier in template.appliers:
-            former_identities.add(former_applier.identity)
+        for predecessor_applier in template.appliers:
+            predecessor_applier_ids.add(predecessor_applier.identity)
 
-    former_appliers = [other for other in tree.appliers if other.identity in former_identities]
-    if may_have_unread_manifests(applier) or any(may_have_unread_manifests(other) for other in former_appliers):
+    predecessor_appliers = [other for other in tree.appliers if other.identity in predecessor_applier_ids]
+    if may_have_unread_manifests(applier) or any(may_have_unread_manifests(other) for other in predecessor_appliers):
         return False
-    if former_identities:  # this repository applied the template's predecessor
+    if predecessor_applier_ids:  # this repository applied the template's predecessor
         return True
     return any(_has_same_kind_and_namespace(reference, manifest) for manifest in applier.objects)
 
