@@ -36,44 +36,45 @@ NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 """The option with which kustomize may read files outside a kustomization's folder."""
 
 
-def load_tree(sources: DocumentCache, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
+def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:
     """Load the GitOps repository in `folder`, including the files outside that folder that its kustomizations use.
 
     `top` is the local path of the git repository's root, if known, and `remotes` are its URLs. They serve to find the
-    local folder that an Application's source refers to.
+    local folder that an Application's source refers to. `helm` is the program that renders charts, if there is one.
 
     Raises YamlLimitExceeded if the repository exceeds a size limit.
     """
-    files = list(sources.file_reader.list_files(folder))
-    charts = Charts(files, helm, top or folder, sources.file_reader)
-    templates = {path for path in files if charts.is_template(path)}
-    files = [path for path in files if path not in templates]
+    all_files = list(document_cache.file_reader.list_files(folder))
+    charts = Charts(all_files, helm, top or folder, document_cache.file_reader)
+    templates = {path for path in all_files if charts.is_template(path)}
+    files = [path for path in all_files if path not in templates]
 
-    paths = sources.select_manifest_paths(files)
+    manifest_paths = document_cache.select_manifest_paths(files)
     documents = []
-    for path in paths:
-        documents += sources.read_documents(path) or []
-    kustomize_folders = _kustomization_folders(sources, paths)
+    for path in manifest_paths:
+        documents += document_cache.read_documents(path) or []
+    kustomize_folders = _kustomization_folders(document_cache, manifest_paths)
     tree = Tree(
         folder=folder,
-        paths=paths,
+        paths=manifest_paths,
         documents=documents,
-        document_cache=sources,
+        document_cache=document_cache,
         kustomize_folders=kustomize_folders,
         charts=charts,
         chart_template_paths=templates,
     )
 
+    # Argo CD keeps the load restrictions unless its settings lift them. Flux always lifts them.
     build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
     restricted = not any(NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
-    kustomize = program.find_build_command(top or folder)
+    kustomize_command = program.find_build_command(top or folder)
     context = RenderContext(
-        document_cache=sources,
-        manifest_paths=[path for path in paths if charts.find_chart_folder(path) is None],
+        document_cache=document_cache,
+        manifest_paths=[path for path in manifest_paths if charts.find_chart_folder(path) is None],
         file_paths=files,
-        repo_paths=RepoPaths(folder, paths, top, remotes),
-        kustomize_builder=KustomizeBuilder(sources, restricted=restricted, kustomize=kustomize),
-        flux_builder=KustomizeBuilder(sources, restricted=False, kustomize=kustomize),
+        repo_paths=RepoPaths(folder, manifest_paths, top, remotes),
+        kustomize_builder=KustomizeBuilder(document_cache, restricted=restricted, kustomize=kustomize_command),
+        flux_builder=KustomizeBuilder(document_cache, restricted=False, kustomize=kustomize_command),
         charts=charts,
         all_objects=tree.raw_objects,
         folder=folder,
@@ -87,27 +88,35 @@ def load_tree(sources: DocumentCache, folder: str, top: str | None, remotes: set
 def _find_appliers(tree: Tree, context: RenderContext) -> Iterator[Applier]:
     """Yield everything that applies objects: Applications, Kustomizations, HelmReleases and plain folders.
 
-    A folder that no Argo CD or Flux object refers to is normally assumed to be applied too. It is marked as unused only
-    if Argo CD or Flux deploys the Clusters or pools, and `verify` could read every Argo CD and Flux object.
+    An unreferenced folder is assumed to be deployed by hand, unless Argo CD or Flux deploys the Clusters or pools
+    (control planes and MachineDeployments), and `verify` could read every Argo CD and Flux object.
     """
     roots = _find_root_kustomizations(tree, context)
     plain_files = [path for path in context.manifest_paths if not tree.is_under_kustomization(path)]
     entry_points = build_manual_appliers(context, roots, plain_files, tree.folder)
+    # Step 2 looks up sources and ConfigMaps among these objects, both patched and as written.
     context.all_objects = [*_objects_of(entry_points), *tree.raw_objects]
     gitops_appliers = arrivals.find_gitops_appliers(entry_points, context)
     yield from gitops_appliers
 
     # If Argo CD or Flux deploys only other things, such as workflows, the clusters may still be applied by hand.
-    applies_machines = any(resource.is_pool or resource.is_kind(CLUSTER) for resource in _objects_of(gitops_appliers))
-    is_gitops_complete = applies_machines and not context.may_apply_any_folder and not may_have_unread_appliers(tree)
+    gitops_deploys_clusters = any(
+        resource.is_pool or resource.is_kind(CLUSTER) for resource in _objects_of(gitops_appliers)
+    )
+    only_gitops_deploys = gitops_deploys_clusters and _are_all_references_known(tree, context)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _find_unreferenced(tree, context, gitops_appliers, roots, plain_files):
-        yield from _classify_unreferenced(replace(applier, gitops_engine=engine), is_gitops_complete)
+        yield from _classify_unreferenced(replace(applier, gitops_engine=engine), only_gitops_deploys)
 
     unreferenced_charts = context.charts.folders - context.charts.used_folders
-    unused_charts = sorted(chart for chart in unreferenced_charts if _is_installable(tree, chart))
-    if builds := context.charts.build_unused(unused_charts):
-        yield Applier("charts", engine, builds, is_deployed=not is_gitops_complete)
+    installable_charts = sorted(chart for chart in unreferenced_charts if _is_installable(tree, chart))
+    if builds := context.charts.build_unused(installable_charts):
+        yield Applier("charts", engine, builds, is_deployed=not only_gitops_deploys)
+
+
+def _are_all_references_known(tree: Tree, context: RenderContext) -> bool:
+    """Return whether `verify` knows every folder that an Argo CD or Flux object refers to."""
+    return not (context.may_apply_any_folder or may_have_unread_appliers(tree))
 
 
 def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
@@ -119,14 +128,14 @@ def _find_unreferenced(
     tree: Tree, context: RenderContext, gitops_appliers: list[Applier], roots: list[str], plain_files: list[str]
 ) -> list[Applier]:
     """Return the kustomizations among `roots`, and the folders of `plain_files`, that Argo CD and Flux do not read."""
-    used_files = set()
-    used_folders = set()
+    referenced_files = set()
+    referenced_folders = set()
     for applier in gitops_appliers:
-        used_files |= applier.file_paths
-        used_folders |= applier.kustomize_folders
-    unused_roots = [folder for folder in roots if folder not in used_folders]
-    unused_files = [path for path in plain_files if path not in used_files]
-    return build_manual_appliers(context, unused_roots, unused_files, tree.folder)
+        referenced_files |= applier.file_paths
+        referenced_folders |= applier.kustomize_folders
+    unreferenced_roots = [folder for folder in roots if folder not in referenced_folders]
+    unreferenced_files = [path for path in plain_files if path not in referenced_files]
+    return build_manual_appliers(context, unreferenced_roots, unreferenced_files, tree.folder)
 
 
 def _has_only_flux(tree: Tree) -> bool:
@@ -144,19 +153,19 @@ def _is_installable(tree: Tree, chart: str) -> bool:
     return all(document.text("type") != "library" for document in metadata)
 
 
-def _classify_unreferenced(applier: Applier, is_gitops_complete: bool) -> Iterator[Applier]:
+def _classify_unreferenced(applier: Applier, only_gitops_deploys: bool) -> Iterator[Applier]:
     """Yield a folder or kustomization that nothing refers to, marked as deployed or not.
 
-    `is_gitops_complete` is true if Argo CD or Flux deploys the pools, and all their objects could be read.
+    `only_gitops_deploys` is true if Argo CD or Flux deploys the pools, and all their objects could be read.
     An unreferenced folder then normally counts as not deployed.
     """
-    build = applier.builds[0]
+    build = applier.builds[0]  # a folder or kustomization has exactly one build
     if templates := _find_clusterctl_templates(applier):
-        yield from _split_off_templates(applier, templates, is_gitops_complete)
+        yield from _split_off_templates(applier, templates, only_gitops_deploys)
     else:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
         bootstraps = bool(build.kustomize_folders) and any(map(rendering.is_applier, build.objects))
-        yield replace(applier, is_deployed=bootstraps or not is_gitops_complete)
+        yield replace(applier, is_deployed=bootstraps or not only_gitops_deploys)
 
 
 def _find_clusterctl_templates(applier: Applier) -> set[str]:
@@ -167,12 +176,12 @@ def _find_clusterctl_templates(applier: Applier) -> set[str]:
     return {resource.file_path for resource in applier.builds[0].objects if CLUSTERCTL_VARIABLE in resource.name}
 
 
-def _split_off_templates(applier: Applier, templates: set[str], is_gitops_complete: bool) -> Iterator[Applier]:
+def _split_off_templates(applier: Applier, templates: set[str], only_gitops_deploys: bool) -> Iterator[Applier]:
     """Yield the folder without its clusterctl templates, and then each template, which never counts as deployed."""
     build = applier.builds[0]
     manifests = [resource for resource in build.objects if resource.file_path not in templates]
     without_templates = replace(build, objects=manifests, file_paths=build.file_paths - templates)
-    yield replace(applier, builds=[without_templates], is_deployed=not is_gitops_complete)
+    yield replace(applier, builds=[without_templates], is_deployed=not only_gitops_deploys)
 
     template_objects = [resource for resource in build.objects if resource.file_path in templates]
     objects_by_template = group_pairs((resource.file_path, resource) for resource in template_objects)
@@ -181,9 +190,9 @@ def _split_off_templates(applier: Applier, templates: set[str], is_gitops_comple
         yield Applier(f"template {path}", applier.gitops_engine, [template_build], is_deployed=False)
 
 
-def _kustomization_folders(sources: DocumentCache, paths: list[str]) -> set[str]:
-    candidates = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
-    return {folder for folder in candidates if sources.read_kustomization(folder) is not None}
+def _kustomization_folders(document_cache: DocumentCache, manifest_paths: list[str]) -> set[str]:
+    candidates = {os.path.dirname(path) or "." for path in manifest_paths if os.path.basename(path) in FILE_NAMES}
+    return {folder for folder in candidates if document_cache.read_kustomization(folder) is not None}
 
 
 def _find_root_kustomizations(tree: Tree, context: RenderContext) -> list[str]:

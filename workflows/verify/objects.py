@@ -71,8 +71,8 @@ ANY_NAMESPACE = ""
 """The placeholder namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
 
 
-def may_be_same_namespace(namespace: str, other: str) -> bool:
-    return namespace == other or ANY_NAMESPACE in (namespace, other)
+def may_be_same_namespace(namespace: str, other_namespace: str) -> bool:
+    return namespace == other_namespace or ANY_NAMESPACE in (namespace, other_namespace)
 
 
 ObjectKey = tuple[str, str, str, str]
@@ -84,6 +84,7 @@ class Object:
     """A Kubernetes object as it would be applied: read from a file and patched by its kustomizations."""
 
     root: YamlNode
+    """The top node of the object's YAML document."""
     former_names: tuple[tuple[str, str], ...] = ()
     """The object's earlier (namespace, name) pairs, before kustomizations changed them. The first is the original."""
 
@@ -145,10 +146,12 @@ class Object:
 
     @property
     def is_machine_kind(self) -> bool:
+        """Return whether this is a Cluster API Machine, or a set of them such as a MachineSet."""
         return self.group == CLUSTER.group and self.kind in MACHINE_KINDS
 
     @property
     def is_host(self) -> bool:
+        """Return whether this represents a physical host, such as a BareMetalHost."""
         return (self.group, self.kind) in MACHINE_KIND_BY_HOST
 
     @property
@@ -181,12 +184,13 @@ class Object:
 
     def place(self, *path: str | int) -> SourceLocation:
         """Return the source location of the value at the path, or of its nearest parent if it is absent."""
-        return self.root.find_nearest(*path)[0].place
+        nearest_node, *_ = self.root.find_nearest(*path)
+        return nearest_node.place
 
     def with_root(self, root: YamlNode) -> "Object":
-        """Return a copy of the object whose YAML content is replaced by `root`.
+        """Return a copy of the object with `root` as its content.
 
-        The object's current namespace and name are added to the copy's list of former names (`former_names`).
+        The copy remembers the current name, because a later kustomize patch may still select the object by it.
         """
         current_name = (self.namespace, self.name)
         return replace(self, root=root, former_names=(*self.former_names, current_name))

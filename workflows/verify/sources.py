@@ -14,7 +14,6 @@ from workflows.verify.objects import FLUX_KUSTOMIZE_GROUP, Object, objects_in
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 
-IsSame = Callable[[str], bool]
 MANIFEST_KEYS = ("apiVersion", "kind", "metadata")
 """Keys that every manifest contains."""
 TEMPLATE_PLACEHOLDER = re.compile(r"\{\{|\{%|\$\{|@\w+@")
@@ -33,7 +32,10 @@ class DocumentCache:
     """A cache of parsed YAML documents by file, with the findings from reading them."""
 
     def __init__(
-        self, files: FileReader, known: "DocumentCache | None" = None, is_same: IsSame = lambda path: False
+        self,
+        files: FileReader,
+        known: "DocumentCache | None" = None,
+        is_same: Callable[[str], bool] = lambda path: False,
     ) -> None:
         """Set up the cache.
 
@@ -44,8 +46,8 @@ class DocumentCache:
         self.findings_by_path: dict[str, list[VerifyFinding]] = {}
         """Read and parse errors, by file."""
         self._other_cache = known
-        self._is_same = is_same
-        self._value_quota = ValueQuota()
+        self._is_same_in_other_cache = is_same
+        self._value_quota = ValueQuota()  # limits the number of YAML values in all files together
         self._documents: dict[str, list[YamlNode] | None] = {}
         self._kustomizations: dict[str, YamlNode | None] = {}
 
@@ -63,7 +65,7 @@ class DocumentCache:
 
     def read_text(self, path: str) -> str | None:
         """Return the raw text of any file: "" if it is unreadable, None if it does not exist."""
-        if self._other_cache is not None and self._is_same(path):
+        if self._other_cache is not None and self._is_same_in_other_cache(path):
             return self._other_cache.read_text(path)
         try:
             return self.file_reader.read_text(path)
@@ -82,19 +84,19 @@ class DocumentCache:
         return manifests
 
     def is_manifest(self, path: str) -> bool:
-        """Return whether a file looks like a manifest. True if it is unreadable."""
-        if self._other_cache is not None and self._is_same(path):
+        """Return whether a file looks like a manifest. An unreadable one counts, so that it gets reported."""
+        if self._other_cache is not None and self._is_same_in_other_cache(path):
             return self._other_cache.is_manifest(path)
         try:
             text = self.file_reader.read_text(path) or ""
         except UnreadableFile:
             return True
-        return all(word in text for word in MANIFEST_KEYS)
+        return all(key in text for key in MANIFEST_KEYS)
 
     def parse_inline(self, scalar: YamlNode) -> list[YamlNode]:
         """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
         documents, failure = self.try_parse_inline(scalar)
-        self._record_error(failure)
+        self._record_failure(failure)
         return documents
 
     def try_parse_inline(self, scalar: YamlNode) -> tuple[list[YamlNode], ParseFailure | None]:
@@ -117,26 +119,26 @@ class DocumentCache:
         by_path = {}
         for name in FILE_NAMES:
             path = os.path.normpath(f"{folder}/{name}")
-            parsed = self.read_documents(path)
-            if parsed is None or path in self.findings_by_path:
+            documents = self.read_documents(path)
+            if documents is None or path in self.findings_by_path:
                 continue
-            content = parsed[0] if parsed else YamlNode({}, SourceLocation(path, 1))
+            content = documents[0] if documents else YamlNode({}, SourceLocation(path, 1))
             # A Flux Kustomization may have the same file name, but is an ordinary manifest.
             if not content.text("apiVersion").startswith(FLUX_KUSTOMIZE_GROUP):
                 by_path[path] = kustomization_form.normalize_keys(content)
         return by_path
 
     def _parse_file(self, path: str) -> list[YamlNode] | None:
-        if self._other_cache is not None and self._is_same(path):
-            parsed = self._other_cache.read_documents(path)
+        if self._other_cache is not None and self._is_same_in_other_cache(path):
+            documents = self._other_cache.read_documents(path)
             if path in self._other_cache.findings_by_path:
                 self.findings_by_path[path] = self._other_cache.findings_by_path[path]
-            return parsed
+            return documents
 
         try:
             text = self.file_reader.read_text(path)
         except UnreadableFile as error:
-            self._record_error(ParseFailure(SourceLocation(path, 1), f"cannot be read ({error})"))
+            self._record_failure(ParseFailure(SourceLocation(path, 1), f"cannot be read ({error})"))
             return []
         if text is None:
             return None
@@ -144,7 +146,7 @@ class DocumentCache:
         if path.endswith(JSON_SUFFIX):
             text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
         documents, failure = self._parse_text(text, path, line_offset=0)
-        self._record_error(failure)
+        self._record_failure(failure)
         return documents
 
     def _parse_text(self, text: str, path: str, line_offset: int) -> tuple[list[YamlNode], ParseFailure | None]:
@@ -152,23 +154,24 @@ class DocumentCache:
 
         `line_offset` is the number of lines that precede the text in its file.
         """
-        parsed: list[YamlNode] = []
+        documents: list[YamlNode] = []
         try:
-            parsed.extend(parse_documents(text, path, line_offset, self._value_quota))
+            # The parser is lazy, so `extend` keeps the documents that it yields before it raises.
+            documents.extend(parse_documents(text, path, line_offset, self._value_quota))
         except InvalidYaml as error:
-            index = error.place.line - line_offset - 1
-            failing_line = "".join(text.split("\n")[index : index + 1])  # empty if past the end
+            line_index = error.place.line - line_offset - 1
+            failing_line = "".join(text.split("\n")[line_index : line_index + 1])  # empty if past the end
             # A template may become valid YAML once its placeholders are filled.
             is_template = TEMPLATE_PLACEHOLDER.search(failing_line) is not None
-            level = Severity.WARNING if is_template else Severity.ERROR
-            return parsed, ParseFailure(error.place, f"is not YAML: {error}", level)
+            severity = Severity.WARNING if is_template else Severity.ERROR
+            return documents, ParseFailure(error.place, f"is not YAML: {error}", severity)
         except RecursionError:
             message = f"is nested too deeply, at most {MAX_YAML_DEPTH} levels are read"
-            return parsed, ParseFailure(SourceLocation(path, line_offset + 1), message)
-        return parsed, None
+            return documents, ParseFailure(SourceLocation(path, line_offset + 1), message)
+        return documents, None
 
-    def _record_error(self, failure: ParseFailure | None) -> None:
+    def _record_failure(self, failure: ParseFailure | None) -> None:
         if failure:
-            place, text, level = failure
-            not_yaml = make_error("not-yaml", place.path, place, f"{text}; nothing after it is verified")
-            self.findings_by_path.setdefault(place.path, []).append(replace(not_yaml, severity=level))
+            place, message, severity = failure
+            not_yaml = make_error("not-yaml", place.path, place, f"{message}; nothing after it is verified")
+            self.findings_by_path.setdefault(place.path, []).append(replace(not_yaml, severity=severity))

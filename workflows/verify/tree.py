@@ -7,9 +7,9 @@ one MachineDeployment, and two overlays patch it:
 - `applied_objects` has each overlay's patched result, paired with that overlay's applier.
 - `checked_objects` has those of the applied objects that the rules are to report on now.
 
-An applier is *deployed* if Argo CD or Flux applies it. `verify` checks the deployed appliers and the others in separate
-passes, each on a copy from `with_checked_appliers`. That way, a template in an unused folder cannot satisfy a
-reference from a deployed pool.
+An *applier* is an Argo CD Application, a Flux object or a folder. It is *deployed* unless it seems to be unused, like a
+sample. `verify` checks the deployed appliers and the others in separate passes, each on a copy from
+`with_checked_appliers`. That way, a template in an unused folder cannot satisfy a reference from a deployed pool.
 """
 
 import json
@@ -48,6 +48,8 @@ name_of: Callable[[Object], str] = attrgetter("name")
 
 
 class _IndexKey(NamedTuple):
+    """The arguments of `Tree._index_objects`, as a cache key."""
+
     key: Callable[[Object], str]
     only_deployed: bool
 
@@ -78,7 +80,9 @@ class Tree:
     """A repository at one commit or in the working directory, with all that it applies. Every rule reads one."""
 
     folder: str
+    """The folder being verified."""
     paths: list[str]
+    """The files that may contain manifests."""
     documents: list[YamlNode]
     """All YAML documents as written, including patches and Helm values."""
     document_cache: DocumentCache
@@ -88,9 +92,11 @@ class Tree:
     chart_template_paths: set[str]
     """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
     appliers: list[Applier] = field(default_factory=list)
+    """Every Application, Flux object and folder that applies objects, deployed or not."""
     external_sources: list[ExternalSource] = field(default_factory=list)
+    """What the appliers refer to, but `verify` cannot read, such as remote charts."""
     checked_appliers: list[Applier] = field(default_factory=list)
-    """The Argo CD Applications, Flux Kustomizations and plain folders whose objects `verify` is checking.
+    """The appliers whose objects the rules check in this pass.
 
     The repository's other objects are not checked, but references to them can still be resolved.
     """
@@ -139,7 +145,7 @@ class Tree:
         deployed to the same cluster, then all others.
         """
         same_name = self.index_visible_objects(applier, name_of).get(name, [])
-        candidates = [(owner, item) for owner, item in same_name if is_match(item)]
+        candidates = [(other_applier, resource) for other_applier, resource in same_name if is_match(resource)]
         return closest_candidates(applier, candidates) or candidates
 
     def index_visible_objects(self, applier: Applier, key: Callable[[Object], str]) -> _ObjectIndex:
@@ -148,7 +154,7 @@ class Tree:
         Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
         thousand clusters.
         """
-        return self._index_objects(key, applier.is_deployed)
+        return self._index_objects(key, only_deployed=applier.is_deployed)
 
     def find_by_name(self, name: str) -> list[AppliedObject]:
         """Return the objects with this name, whether or not the tree shows what deploys them."""
@@ -159,17 +165,19 @@ class Tree:
         if index_key not in self._indexes:
             visible = self.applied_objects
             if only_deployed:
-                visible = [(applier, item) for applier, item in visible if applier.is_deployed]
-            self._indexes[index_key] = group_pairs((key(item), (applier, item)) for applier, item in visible)
+                visible = [(applier, resource) for applier, resource in visible if applier.is_deployed]
+            self._indexes[index_key] = group_pairs(
+                (key(resource), (applier, resource)) for applier, resource in visible
+            )
         return self._indexes[index_key]
 
-    def may_substitute_variables(self, item: Object) -> bool:
+    def may_substitute_variables(self, resource: Object) -> bool:
         """Return whether one of the object's appliers may replace a variable in it."""
-        same_name = self._index_objects(name_of, self.is_checking_deployed).get(item.name, [])
-        appliers = [applier for applier, other in same_name if other is item]
+        same_name = self._index_objects(name_of, only_deployed=self.is_checking_deployed).get(resource.name, [])
+        appliers = [applier for applier, other in same_name if other is resource]
         if not appliers:  # nothing shows how it is applied
             return True
-        return any(applier.may_substitute_variables(item) for applier in appliers)
+        return any(applier.may_substitute_variables(resource) for applier in appliers)
 
     @cached_property
     def argo_cd_instances(self) -> ArgoCdInstances:
@@ -200,11 +208,13 @@ class Tree:
 
 def closest_candidates(applier: Applier, candidates: list[AppliedObject]) -> list[AppliedObject]:
     """Return the candidates that `applier` applies itself, or else those that are applied to the same cluster."""
-    of_same_applier = [(owner, item) for owner, item in candidates if owner is applier]
+    of_same_applier = [(other_applier, resource) for other_applier, resource in candidates if other_applier is applier]
     if of_same_applier:
         return of_same_applier
     return [
-        (owner, item) for owner, item in candidates if owner.destination_cluster_id == applier.destination_cluster_id
+        (other_applier, resource)
+        for other_applier, resource in candidates
+        if other_applier.destination_cluster_id == applier.destination_cluster_id
     ]
 
 
@@ -213,8 +223,8 @@ def may_have_unread_appliers(tree: Tree) -> bool:
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
-    for item in tree.raw_objects:
-        if item.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(item.plain_data)):
+    for resource in tree.raw_objects:
+        if resource.kind == "ResourceSet" and APPLIER_KIND_PATTERN.search(json.dumps(resource.plain_data)):
             return True
 
     if tree.charts.can_render:
@@ -227,7 +237,7 @@ def may_have_unread_appliers(tree: Tree) -> bool:
 def _list_applied_objects(appliers: list[Applier]) -> list[AppliedObject]:
     applied = []
     for applier in appliers:
-        applied += [(applier, item) for item in applier.objects]
+        applied += [(applier, resource) for resource in applier.objects]
     return applied
 
 
@@ -241,6 +251,7 @@ def folders_above(path: str, top: str) -> Iterator[str]:
         folder = os.path.dirname(folder) or "."
 
 
-def is_component(sources: DocumentCache, folder: str) -> bool:
-    kustomization = sources.read_kustomization(folder)
+def is_component(document_cache: DocumentCache, folder: str) -> bool:
+    """Return whether the folder is a kustomize Component, which is only built as part of another kustomization."""
+    kustomization = document_cache.read_kustomization(folder)
     return kustomization is not None and kustomization.text("kind") == "Component"

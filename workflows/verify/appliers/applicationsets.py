@@ -1,9 +1,6 @@
 """Expand Argo CD ApplicationSets into Applications.
 
-If a source path contains a template value that cannot be resolved offline, every folder that could match the path is
-used.
-
-A value is unresolved if its `{{ }}` placeholder is still in the template after the known parameters are filled in.
+A value is *unresolved* if its `{{ }}` placeholder is still in the template after the known parameters are filled in.
 
 For example, a generator may list the clusters that are registered in Argo CD, which git does not show. For a template
 with the path `clusters/{{name}}`, `_generate_applications` then takes these steps:
@@ -54,7 +51,7 @@ class _UnresolvedPart(NamedTuple):
     description: str
 
 
-class _Generated(NamedTuple):
+class _GeneratedApplication(NamedTuple):
     applier: Applier
     unresolved: list[_UnresolvedPart]
 
@@ -62,13 +59,13 @@ class _Generated(NamedTuple):
 def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[Applier]:
     """Return the Applications that an Argo CD ApplicationSet generates, each with the objects that it applies.
 
-    Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
-    reported as errors. If not, they are only listed as unread content in `context.external_sources`.
+    Some template values, and any `templatePatch`, cannot be resolved offline. They are errors if an Application has
+    objects of a kind that `verify` checks. Otherwise they are only listed in `context.external_sources`.
     """
     generated = list(_generate_applications(app_set, context))
-    checked = [application for application in generated if _has_checked_objects(application.applier)]
-    if checked:
-        for application in checked:
+    with_checked_objects = [application for application in generated if _has_checked_objects(application.applier)]
+    if with_checked_objects:
+        for application in with_checked_objects:
             _report_as_errors(app_set, application)
     else:
         context.external_sources.extend(_as_external_sources(app_set, generated))
@@ -76,33 +73,42 @@ def expand_application_set(app_set: Object, context: RenderContext) -> Iterator[
 
 
 def _has_checked_objects(applier: Applier) -> bool:
-    return any(item.is_checked_kind for item in applier.objects)
+    return any(resource.is_checked_kind for resource in applier.objects)
 
 
-def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[_Generated]:
+def _generate_applications(app_set: Object, context: RenderContext) -> Iterator[_GeneratedApplication]:
     """Yield each Application of the set, with the parts that were left out because they are unresolved."""
-    for number, (template, values) in enumerate(_templates_with_values(app_set, context)):
-        filled_template = template.map_scalars(partial(fill_placeholders, values=values))
+    for number, (template, parameters) in enumerate(_templates_with_parameters(app_set, context)):
+        filled_template = template.map_scalars(partial(fill_placeholders, values=parameters))
         for guessed_folder, variant in _expand_unresolved_path(filled_template, context):
-            unresolved_options = _find_unresolved_options(variant)
-            manifest = _make_application(app_set, _without_options(variant, unresolved_options))
-            applier = render_application(manifest, context, guessed_folder or manifest.name)
-
-            if PLACEHOLDER_PATTERN.search(applier.destination_cluster_id):  # each set selects its own clusters
-                applier.destination_cluster_id = f"{applier.destination_cluster_id} of {app_set.name}"
-
-            # A guess may be wrong, so Applications with different guess IDs are not reported for sharing an object.
-            if PLACEHOLDER_PATTERN.search(applier.default_namespace):  # each folder may go to a namespace of its own
-                applier.guessed_app_id = f"{app_set.name} {number} {guessed_folder}"
-            elif guessed_folder:
-                applier.guessed_app_id = f"{app_set.name} {number}"
-
-            unresolved = list(_unresolved_parts(app_set, unresolved_options))
-            applier.external_source_description = unresolved[0].description if unresolved else ""
-            yield _Generated(applier, unresolved)
+            yield _render_template(app_set, variant, number, guessed_folder, context)
 
 
-def _templates_with_values(app_set: Object, context: RenderContext) -> list[tuple[YamlNode, TemplateValues]]:
+def _render_template(
+    app_set: Object, template: YamlNode, number: int, guessed_folder: str, context: RenderContext
+) -> _GeneratedApplication:
+    """Render the template that parameter set `number` has filled. `guessed_folder` is empty if none was guessed."""
+    unresolved_options = _find_unresolved_options(template)
+    manifest = _make_application(app_set, _without_options(template, unresolved_options))
+    applier = render_application(manifest, context, generated_app_id=guessed_folder or manifest.name)
+
+    # The same placeholder, such as `{{server}}`, may mean other clusters in another ApplicationSet.
+    if PLACEHOLDER_PATTERN.search(applier.destination_cluster_id):
+        applier.destination_cluster_id = f"{applier.destination_cluster_id} of {app_set.name}"
+
+    # `verify` reports two Applications that apply the same object. A guess may be wrong, so it gets an ID, and
+    # Applications with different IDs are exempt.
+    if PLACEHOLDER_PATTERN.search(applier.default_namespace):  # each folder may go to a namespace of its own
+        applier.guessed_app_id = f"{app_set.name} {number} {guessed_folder}"
+    elif guessed_folder:
+        applier.guessed_app_id = f"{app_set.name} {number}"
+
+    unresolved = list(_unresolved_parts(app_set, unresolved_options))
+    applier.external_source_description = unresolved[0].description if unresolved else ""
+    return _GeneratedApplication(applier, unresolved)
+
+
+def _templates_with_parameters(app_set: Object, context: RenderContext) -> list[tuple[YamlNode, TemplateValues]]:
     """Return the template and the parameters of each Application that the set generates. Raises YamlLimitExceeded."""
     common_template = app_set.root.at("spec", "template")
     if common_template is None:
@@ -111,7 +117,7 @@ def _templates_with_values(app_set: Object, context: RenderContext) -> list[tupl
     pairs = []
     for generator in app_set.root.items("spec", "generators"):
         template = _effective_template(common_template, generator)
-        pairs += [(template, values) for values in evaluate_generator(generator, {}, context)]
+        pairs += [(template, parameters) for parameters in evaluate_generator(generator, {}, context)]
     check_application_limit(pairs)
     return pairs
 
@@ -128,23 +134,23 @@ def _generate_command(app_set: Object) -> str:
     return f"argocd appset generate {shell.quote_path(app_set.file_path)}"
 
 
-def _report_as_errors(app_set: Object, application: _Generated) -> None:
+def _report_as_errors(app_set: Object, application: _GeneratedApplication) -> None:
     """Add an error for each unresolved part. It names the set, so that the report merges those of all Applications."""
     findings = []
-    for place, text in application.unresolved:
-        message = f"{text}, and verify does not follow it"
+    for place, description in application.unresolved:
+        message = f"{description}, and verify does not follow it"
         findings.append(make_error("unread", app_set, place, message, next=_generate_command(app_set)))
     applier = application.applier
     applier.builds = [replace(build, findings=[*build.findings, *findings]) for build in applier.builds]
 
 
-def _as_external_sources(app_set: Object, generated: list[_Generated]) -> Iterator[ExternalSource]:
+def _as_external_sources(app_set: Object, generated: list[_GeneratedApplication]) -> Iterator[ExternalSource]:
     parts = [part for application in generated for part in application.unresolved]
-    for place, text in dict.fromkeys(parts):
-        yield ExternalSource(app_set, text, YamlNode(None, place), next_command=_generate_command(app_set))
+    for place, description in dict.fromkeys(parts):
+        yield ExternalSource(app_set, description, YamlNode(None, place), next_command=_generate_command(app_set))
 
 
-def _source_paths(template: YamlNode) -> Iterator[KeyPath]:
+def _source_key_paths(template: YamlNode) -> Iterator[KeyPath]:
     """Yield the YAML path of `spec.source` and of each `spec.sources` entry in an ApplicationSet's template."""
     yield "spec", "source"
     for number, _ in enumerate(template.items("spec", "sources")):
@@ -154,7 +160,7 @@ def _source_paths(template: YamlNode) -> Iterator[KeyPath]:
 def _find_unresolved_options(template: YamlNode) -> list[RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
     options: list[RenderOption] = []
-    for source in _source_paths(template):
+    for source in _source_key_paths(template):
         for key in RENDER_OPTION_KEYS:
             node = template.at(*source, key)
             if node and PLACEHOLDER_PATTERN.search(json.dumps(node.to_python())):
@@ -210,11 +216,13 @@ def _expand_unresolved_path(template: YamlNode, context: RenderContext) -> Itera
     """Yield a copy of the template for each folder that its unresolved source path could name.
 
     For example, `clusters/{{name}}` matches the folders `clusters/*`. Yield (folder, copy with that folder as its
-    path). If the path has no variable or no folder matches, yield ("", template).
+    path). If the path has no placeholder or no folder matches, yield ("", template).
+
+    Also set `context.may_apply_any_folder` if a path starts with a placeholder.
     """
-    for keys in _source_paths(template):
-        path = template.text(*keys, "path")
-        if path.startswith("{{") and context.is_this_repository(template.text(*keys, "repoURL")):
+    for key_path in _source_key_paths(template):
+        path = template.text(*key_path, "path")
+        if path.startswith("{{") and context.is_this_repository(template.text(*key_path, "repoURL")):
             context.may_apply_any_folder = True  # the path has no fixed prefix that would limit it
         if not PLACEHOLDER_PATTERN.search(path):
             continue
@@ -222,16 +230,16 @@ def _expand_unresolved_path(template: YamlNode, context: RenderContext) -> Itera
         matches = context.repo_paths.match_folders(PLACEHOLDER_PATTERN.sub("*", path))
         if matches:
             for folder, _ in matches:
-                yield folder, _replace_at(template, (*keys, "path"), YamlNode(folder, template.place))
+                yield folder, _replace_at(template, (*key_path, "path"), YamlNode(folder, template.place))
             return
     yield "", template
 
 
-def _replace_at(node: YamlNode, keys: KeyPath, value: YamlNode) -> YamlNode:
-    """Return a copy of the node with `value` at the path `keys`, which must exist."""
-    if not keys:
+def _replace_at(node: YamlNode, key_path: KeyPath, value: YamlNode) -> YamlNode:
+    """Return a copy of the node with `value` at the path `key_path`, which must exist."""
+    if not key_path:
         return value
-    key = keys[0]
+    key = key_path[0]
     children: Any = copy(node.value)
-    children[key] = _replace_at(children[key], keys[1:], value)
+    children[key] = _replace_at(children[key], key_path[1:], value)
     return YamlNode(children, node.place)

@@ -50,9 +50,9 @@ class RepoLocation:
         return len(self._folders & other._folders), len(self._names & other._names)
 
 
-def _locate(applier: Applier, item: Object) -> RepoLocation:
-    applier_path = applier.manifest.file_path if applier.manifest else item.file_path
-    return RepoLocation((applier.root_folder, applier.folder, item.file_path, applier_path))
+def _locate(applier: Applier, resource: Object) -> RepoLocation:
+    applier_path = applier.manifest.file_path if applier.manifest else resource.file_path
+    return RepoLocation((applier.root_folder, applier.folder, resource.file_path, applier_path))
 
 
 @dataclass(eq=False)
@@ -79,12 +79,14 @@ class ArgoCdInstances:
 
     def __init__(self, appliers: list[Applier], documents: list[YamlNode], raw_objects: list[Object]) -> None:
         self._appliers = appliers
-        self._settings: dict[tuple[ArgoCdInstance | None, str], list[YamlNode]] = {}
+        self._definitions_cache: dict[tuple[ArgoCdInstance | None, str], list[YamlNode]] = {}
 
-        patches = [item for item in raw_objects if _is_argocd_cm(item)]
+        raw_config_maps = [resource for resource in raw_objects if _is_argocd_cm(resource)]
         self.instances: list[ArgoCdInstance] = []
         for applier in appliers:
-            self.instances += [ArgoCdInstance(applier, config) for config in _find_config_maps(applier, patches)]
+            self.instances += [
+                ArgoCdInstance(applier, config_map) for config_map in _find_config_maps(applier, raw_config_maps)
+            ]
 
         instance_files: set[str] = set()
         if len(self.instances) > 1:  # the files of one instance must not configure another
@@ -92,7 +94,7 @@ class ArgoCdInstances:
                 instance_files |= instance.file_paths
         self._shared_documents = [document for document in documents if document.place.path not in instance_files]
 
-    def find_instances(self, applier: Applier, item: Object) -> list[ArgoCdInstance | None]:
+    def find_instances(self, applier: Applier, resource: Object) -> list[ArgoCdInstance | None]:
         """Return the Argo CD instances that may sync this object.
 
         None in the list stands for an instance whose argocd-cm is not in the repository. If several instances are
@@ -105,7 +107,7 @@ class ArgoCdInstances:
             return [self.instances[0]]
 
         namespace = applier.manifest.namespace if applier.manifest else ""
-        location = _locate(applier, item)
+        location = _locate(applier, resource)
 
         def rank(instance: ArgoCdInstance) -> tuple[bool | int, ...]:
             in_same_cluster = instance.applier.destination_cluster_id == applier.controller_cluster_id
@@ -122,43 +124,47 @@ class ArgoCdInstances:
     def find_setting_definitions(self, instance: ArgoCdInstance | None, key: str) -> list[YamlNode]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first.
 
-        With None as the instance, return the definitions in the documents that any instance may use.
+        With None as the instance, return the definitions in all shared documents.
         """
-        if (instance, key) not in self._settings:
-            if instance is None:
-                nodes = find_setting_nodes(self._shared_documents, key)
-            else:
-                nodes = find_setting_nodes([instance.config_map.root], key)
-                nodes += [
-                    node
-                    for node in self.find_setting_definitions(None, key)
-                    if self._may_configure(instance, node.place.path)
-                ]
-            self._settings[instance, key] = nodes
-        return self._settings[instance, key]
+        if (instance, key) not in self._definitions_cache:
+            self._definitions_cache[instance, key] = self._search_definitions(instance, key)
+        return self._definitions_cache[instance, key]
+
+    def _search_definitions(self, instance: ArgoCdInstance | None, key: str) -> list[YamlNode]:
+        if instance is None:
+            return find_setting_nodes(self._shared_documents, key)
+        in_config_map = find_setting_nodes([instance.config_map.root], key)
+        shared = self.find_setting_definitions(instance=None, key=key)
+        return in_config_map + [node for node in shared if self._may_configure(instance, node.place.path)]
 
     def _may_configure(self, instance: ArgoCdInstance, path: str) -> bool:
-        """Return whether the settings in a file may reach the instance."""
+        """Return whether the settings in a shared file may reach the instance.
+
+        The instance must be among the nearest to the file. Something must also apply the file: a person, an applier,
+        or a Helm chart that takes it as values.
+        """
         if instance not in self._nearest_instances(path):
             return False
         applier = instance.applier
         if applier.manifest is None:  # whoever applies argocd-cm by hand may apply this file too
             return True
-        if path in instance.file_paths or path in self._applied_files:
+        if path in instance.file_paths or path in self._deployed_files:
             return True
 
         # A chart that is not rendered may read any values file, but no manifest or patch.
-        may_read_values = bool(applier.external_source_description) or any(build.is_partial for build in applier.builds)
+        may_have_unrendered_chart = bool(applier.external_source_description) or any(
+            build.is_partial for build in applier.builds
+        )
         documents = [document for document in self._shared_documents if document.place.path == path]
         is_values_file = not any(document.at("kind") or document.at("data") for document in documents)
-        return may_read_values and is_values_file
+        return may_have_unrendered_chart and is_values_file
 
     @cached_property
-    def _applied_files(self) -> set[str]:
+    def _deployed_files(self) -> set[str]:
         paths: set[str] = set()
         for applier in self._appliers:
             if applier.is_deployed:
-                paths.update(item.file_path for item in applier.objects)
+                paths.update(resource.file_path for resource in applier.objects)
         return paths
 
     def _nearest_instances(self, path: str) -> list[ArgoCdInstance]:
@@ -178,20 +184,20 @@ def _best_matches(
     return [instance for instance, score in scores.items() if score == best]
 
 
-def _is_argocd_cm(item: Object) -> bool:
-    return item.kind == "ConfigMap" and item.name == ARGO_CD_CONFIG_MAP
+def _is_argocd_cm(resource: Object) -> bool:
+    return resource.kind == "ConfigMap" and resource.name == ARGO_CD_CONFIG_MAP
 
 
-def _find_config_maps(applier: Applier, patches: list[Object]) -> list[Object]:
+def _find_config_maps(applier: Applier, raw_config_maps: list[Object]) -> list[Object]:
     """Return the argocd-cm ConfigMaps that an Application or Kustomization applies.
 
     If there are none, return its argocd-cm patches, whose base ConfigMap comes from a source that `verify` does not
     read.
     """
-    config_maps = [item for item in applier.objects if _is_argocd_cm(item)]
+    config_maps = [resource for resource in applier.objects if _is_argocd_cm(resource)]
     if config_maps:
         return config_maps
-    return [patch for patch in patches if patch.file_path in applier.file_paths]
+    return [patch for patch in raw_config_maps if patch.file_path in applier.file_paths]
 
 
 def find_setting_nodes(documents: list[YamlNode], key: str) -> list[YamlNode]:

@@ -62,37 +62,41 @@ def render_application(app: Object, context: RenderContext, generated_app_id: st
         if build := _build_source(app, source, spec, context):
             builds.append(build)
 
-    destination = spec.text("destination", "server") or spec.text("destination", "name")
-    if destination in IN_CLUSTER_DESTINATIONS:
-        destination = ""
-    elif "{{" in destination:  # unresolved, so each generated Application may have another cluster
-        destination = f"{destination} {generated_app_id}"
-
-    label = f"Application {app.name}"
+    display_name = f"Application {app.name}"
     namespace = spec.text("destination", "namespace")
     return Applier(
-        label,
+        display_name,
         Engine.ARGO_CD,
         _keep_last_definitions(builds),
         manifest=app,
         default_namespace=namespace,
-        destination_cluster_id=destination,
+        destination_cluster_id=_destination_cluster_id(spec, generated_app_id),
         generated_app_id=generated_app_id,
     )
 
 
+def _destination_cluster_id(spec: YamlNode, generated_app_id: str) -> str:
+    """Return an identifier of the Application's destination, which is empty for the cluster in which Argo CD runs."""
+    destination = spec.text("destination", "server") or spec.text("destination", "name")
+    if destination in IN_CLUSTER_DESTINATIONS:
+        return ""
+    if "{{" in destination:  # an ApplicationSet's placeholder, so each generated Application may have another cluster
+        return f"{destination} {generated_app_id}"
+    return destination
+
+
 def _keep_last_definitions(builds: list[Build]) -> list[Build]:
     """Keep only the last definition of an object that several sources define, as Argo CD does. Users rely on this."""
-    last_source = {}
+    last_build_by_key = {}
     for number, build in enumerate(builds):
-        for item in build.objects:
-            last_source[item.key] = number
+        for resource in build.objects:
+            last_build_by_key[resource.key] = number
 
-    reduced = []
+    deduplicated = []
     for number, build in enumerate(builds):
-        kept = [item for item in build.objects if last_source[item.key] == number]
-        reduced.append(replace(build, objects=kept))
-    return reduced
+        kept = [resource for resource in build.objects if last_build_by_key[resource.key] == number]
+        deduplicated.append(replace(build, objects=kept))
+    return deduplicated
 
 
 def _sources(spec: YamlNode) -> list[YamlNode]:
@@ -133,14 +137,14 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     if not plugin:
         return build
 
-    # The plugin is not run. That is an error if the folder has objects to check, and else only an unread source.
+    # The plugin is not run. That is an error if the folder has objects to check, and else only an external source.
     plugin_name = plugin.text("name") or "that Argo CD finds"
-    text = f"the plugin {plugin_name} may change what is in {folder}"
-    problems = build.findings + unsupported_feature_errors(build, app, plugin, text)
-    if not any(item.is_checked_kind for item in build.objects):
+    message = f"the plugin {plugin_name} may change what is in {folder}"
+    findings = build.findings + unsupported_feature_errors(build, app, plugin, message)
+    if not any(resource.is_checked_kind for resource in build.objects):
         description = f"what a plugin makes of {path}"
         context.external_sources.append(ExternalSource(app, description, plugin, format_verify_command(app)))
-    return replace(build, findings=problems, is_rendered_by_plugin=True)
+    return replace(build, findings=findings, is_rendered_by_plugin=True)
 
 
 def _apply_override_files(app: Object, source: YamlNode, folder: str, context: RenderContext) -> YamlNode:
@@ -173,9 +177,9 @@ def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, c
         return context.kustomize_builder.build(folder, overrides, command=format_manifests_command(app))
 
     build = build_directory(app, source, folder, context)
-    if source_type == "kustomize" and any(item.is_checked_kind for item in build.objects):
-        text = f"{folder} has no kustomization.yaml, and these options are for one"
-        build.findings.append(make_error("build", app, source.value[source_type].place, text))
+    if source_type == "kustomize" and any(resource.is_checked_kind for resource in build.objects):
+        message = f"{folder} has no kustomization.yaml, and these options are for one"
+        build.findings.append(make_error("build", app, source.value[source_type].place, message))
     return build
 
 
@@ -188,6 +192,7 @@ def _source_type(source: YamlNode, folder: str, context: RenderContext) -> str:
     for source_type in ("kustomize", "helm", "directory"):
         if any(option.value for option in source.entries(source_type).values()):
             return source_type
+    # Any other folder is tried as a chart first.
     return "kustomize" if context.has_kustomization(folder) else "helm"
 
 

@@ -54,16 +54,16 @@ def build_directory(app: Object, source: YamlNode, folder: str, context: RenderC
     if selection not in context.directory_builds:
         context.directory_builds[selection] = _read_files(selection, context)
     cached = context.directory_builds[selection]
-    build = replace(cached, findings=list(cached.findings))
+    build = replace(cached, findings=list(cached.findings))  # a copy, as the findings below are for this app only
 
     if jsonnet := source.at("directory", "jsonnet"):
         build.is_partial = True
-        text = f"what the Jsonnet files of {folder} make is not known here"
-        build.findings += unsupported_feature_errors(build, app, jsonnet, text)
+        message = f"what the Jsonnet files of {folder} make is not known here"
+        build.findings += unsupported_feature_errors(build, app, jsonnet, message)
     for path in _selected_files(selection, context.jsonnet_files):
         context.external_sources.append(ExternalSource(app, f"what {path} makes", source, format_verify_command(app)))
 
-    if not source.at("plugin"):
+    if not source.at("plugin"):  # a plugin may turn invalid files into valid manifests
         for path in sorted(build.file_paths):
             build.findings += _invalid_manifest_errors(path, context)
     return build
@@ -76,13 +76,14 @@ def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[Veri
     files.
     """
     errors = [
-        replace(problem, severity=Severity.ERROR) for problem in context.document_cache.findings_by_path.get(path, [])
+        replace(finding, severity=Severity.ERROR) for finding in context.document_cache.findings_by_path.get(path, [])
     ]
     for document in context.document_cache.read_documents(path) or []:
         missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if missing_keys and document.at("metadata"):
-            text = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
-            errors.append(make_error("build", path, document.place, text))
+            message = f"has no {missing_keys[0]}, must have one: Argo CD applies this file"
+            errors.append(make_error("build", path, document.place, message))
+    # Argo CD ignores invalid files that do not look like manifests. FILE_NAMES are the names of kustomization files.
     if errors and (context.document_cache.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
         yield from errors
 
@@ -109,20 +110,20 @@ def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
             objects += context.document_cache.read_objects(path)
 
     by_identity: dict[Identity, Object] = {}
-    problems = []
-    for duplicate, text in add_unique_objects(by_identity, objects):
-        problems.append(make_error("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
-    return Build(folder, list(by_identity.values()), findings=problems, file_paths=paths)
+    findings = []
+    for duplicate, message in add_unique_objects(by_identity, objects):
+        findings.append(make_error("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {message}"))
+    return Build(folder, list(by_identity.values()), findings=findings, file_paths=paths)
 
 
 def _matches_glob(pattern: str, path: str) -> bool:
     """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
     # "*.{yaml,yml}" gives [["*."], ["yaml", "yml"], [""]].
-    parts = []
+    alternatives_by_part = []
     for part in BRACED_LIST.split(pattern):
         alternatives = part[1:-1].split(",") if part.startswith("{") else [part]
-        parts.append(alternatives)
+        alternatives_by_part.append(alternatives)
 
-    if prod(map(len, parts)) > MAX_GLOB_EXPANSIONS:
+    if prod(map(len, alternatives_by_part)) > MAX_GLOB_EXPANSIONS:
         raise YamlLimitExceeded(f"{MAX_GLOB_EXPANSIONS:,} choices in one pattern")
-    return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
+    return any(fnmatchcase(path, "".join(choice)) for choice in product(*alternatives_by_part))

@@ -13,10 +13,11 @@ For example, a user applies the Application `root` by hand. It deploys the folde
 1. It starts with a use for both Applications, because the files alone do not show which is top-level.
 2. `_walk_from_roots` renders both, and sees that `prod` is a child of `root`. So it walks only from `root`, and meets
    `prod` in the form in which `root` applies it, with any patches.
-3. `_qualify_clusters` adds the management cluster to each destination.
+3. `_prefix_management_clusters` adds the management cluster to each destination.
 
 A destination is relative to the cluster on which the applier's controller runs. A cluster is therefore identified by
-the chain of destinations that leads to it, joined with spaces.
+the chain of destinations that leads to it, joined with spaces. For example, "hub edge" is the cluster that an Argo CD
+on the cluster "hub" calls "edge".
 """
 
 import os
@@ -32,6 +33,17 @@ from workflows.verify.appliers.sites import RootApplier, assign_management_clust
 from workflows.verify.objects import Object
 from workflows.yamls.located import SourceLocation
 
+_MANAGEMENT_CLUSTER = ""
+"""The empty chain of destinations, which identifies the cluster on which a walk starts."""
+
+
+class _VisitKey(NamedTuple):
+    """What makes two visits the same: one manifest, with the same content after patching, on the same cluster."""
+
+    place: SourceLocation
+    manifest_json: str
+    controller_cluster: str
+
 
 class _Visit(NamedTuple):
     """A use that the walk has reached."""
@@ -39,8 +51,8 @@ class _Visit(NamedTuple):
     use: ApplierUse
     ancestors: frozenset[SourceLocation]
     """Where this use and those that lead to it are defined, to detect cycles."""
-    cluster: str
-    """The cluster that its parent applies it to. Empty for the management cluster."""
+    controller_cluster: str
+    """The cluster that its parent applies it to."""
 
 
 class _Walk(NamedTuple):
@@ -56,32 +68,32 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
     The search starts from `entry_points`: the manifests as read from the files, before Argo CD or Flux patches them.
     """
     uses = []
-    for parent in entry_points:
-        uses += [_top_level_use(parent, manifest) for manifest in parent.objects if is_applier(manifest)]
+    for entry_point in entry_points:
+        uses += [_top_level_use(entry_point, manifest) for manifest in entry_point.objects if is_applier(manifest)]
 
     renderer = ApplierRenderer(context)
     walks = _walk_from_roots(uses, renderer)
     context.external_sources = renderer.external_sources(use for walk in walks for use in walk.uses)
-    return list(_qualify_clusters([walk.root for walk in walks]))
+    return list(_prefix_management_clusters([walk.root for walk in walks]))
 
 
 def _walk_from_roots(uses: list[ApplierUse], renderer: ApplierRenderer) -> list[_Walk]:
     """Walk from each Application or Kustomization that no other one applies."""
-    nested: set[SourceLocation] = set()
+    child_locations: set[SourceLocation] = set()
     for use in uses:
         for _, children in renderer.render(use):
-            nested.update(child.place for child in children if child.place != use.place)
+            child_locations.update(child.place for child in children if child.place != use.place)
 
     walks = []
-    reached: set[SourceLocation] = set()
-    top_level_first = sorted(uses, key=lambda use: use.place in nested)
+    visited_locations: set[SourceLocation] = set()
+    top_level_first = sorted(uses, key=lambda use: use.place in child_locations)
     for start in top_level_first:
-        # If A applies B and B applies A, both are nested. The first one that no walk has reached becomes the root.
-        if start.place in nested and start.place in reached:
+        # If A applies B and B applies A, both are children. The first one that no walk has reached becomes the root.
+        if start.place in child_locations and start.place in visited_locations:
             continue
         walk = _walk_from(start, renderer)
         walks.append(walk)
-        reached.update(use.place for use in walk.uses)
+        visited_locations.update(use.place for use in walk.uses)
     return walks
 
 
@@ -89,18 +101,20 @@ def _walk_from(start: ApplierUse, renderer: ApplierRenderer) -> _Walk:
     """Collect the appliers breadth first, each with its destination set. One that applies itself is listed once."""
     appliers = []
     uses = []
-    seen = set[tuple[SourceLocation, str, str]]()
-    queue = deque([_Visit(start, ancestors=frozenset({start.place}), cluster="")])
+    queued = set[_VisitKey]()
+    queue = deque([_Visit(start, ancestors=frozenset({start.place}), controller_cluster=_MANAGEMENT_CLUSTER)])
     while queue:
-        use, ancestors, cluster = queue.popleft()
+        use, ancestors, controller_cluster = queue.popleft()
         for applier, children in renderer.render(use):
-            destination = f"{cluster} {applier.destination_cluster_id}".strip()
-            appliers.append(replace(applier, destination_cluster_id=destination, controller_cluster_id=cluster))
+            destination = f"{controller_cluster} {applier.destination_cluster_id}".strip()
+            appliers.append(
+                replace(applier, destination_cluster_id=destination, controller_cluster_id=controller_cluster)
+            )
             uses.append(use)
             for child in children:
-                key = child.place, child.manifest_json, destination
-                if child.place not in ancestors and key not in seen:
-                    seen.add(key)
+                key = _VisitKey(child.place, child.manifest_json, destination)
+                if child.place not in ancestors and key not in queued:
+                    queued.add(key)
                     queue.append(_Visit(child, ancestors | {child.place}, destination))
 
     has_children = any(other is not start for other in uses)
@@ -114,16 +128,16 @@ def _walk_from(start: ApplierUse, renderer: ApplierRenderer) -> _Walk:
     return _Walk(root, uses)
 
 
-def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
+def _prefix_management_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
     """Yield the appliers with the ID of their management cluster in front of their cluster names.
 
     The same destination, such as "in-cluster", means a different cluster to each management cluster.
     """
-    for root, cluster_id in assign_management_clusters(roots).items():
-        root_folder = cluster_id or root.folder
+    for root, management_cluster_id in assign_management_clusters(roots).items():
+        root_folder = management_cluster_id or root.folder
         for applier in root.appliers:
-            destination = f"{cluster_id} {applier.destination_cluster_id}"
-            controller_cluster = f"{cluster_id} {applier.controller_cluster_id}"
+            destination = f"{management_cluster_id} {applier.destination_cluster_id}"
+            controller_cluster = f"{management_cluster_id} {applier.controller_cluster_id}"
             yield replace(
                 applier,
                 destination_cluster_id=destination,
@@ -132,11 +146,16 @@ def _qualify_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
             )
 
 
-def _top_level_use(parent: Applier, manifest: Object) -> ApplierUse:
+def _top_level_use(entry_point: Applier, manifest: Object) -> ApplierUse:
     """Return the use of a manifest that a user applies by hand, with its kustomization or as a single file."""
-    uses_kustomize = bool(parent.builds[0].kustomize_folders)
+    uses_kustomize = bool(entry_point.builds[0].kustomize_folders)
     if uses_kustomize:
-        return ApplierUse(manifest, parent.objects, root_folder=parent.folder, entry_point_path=parent.folder)
+        return ApplierUse(
+            manifest, entry_point.objects, root_folder=entry_point.folder, entry_point_path=entry_point.folder
+        )
     return ApplierUse(
-        manifest, parent.objects, root_folder=os.path.dirname(manifest.file_path), entry_point_path=manifest.file_path
+        manifest,
+        entry_point.objects,
+        root_folder=os.path.dirname(manifest.file_path),
+        entry_point_path=manifest.file_path,
     )

@@ -23,7 +23,7 @@ from workflows.verify.files import JSONNET_SUFFIX, path_prefixes
 from workflows.verify.findings import make_error
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.builder import KustomizeBuilder
-from workflows.verify.objects import FLUX_SOURCE_GROUP, Object, group_pairs
+from workflows.verify.objects import ANY_NAMESPACE, FLUX_SOURCE_GROUP, Object, group_pairs
 from workflows.verify.sources import DocumentCache
 from workflows.yamls.located import SourceLocation, YamlNode
 
@@ -71,7 +71,8 @@ class RenderContext:
 
     That is so if its source path starts with a template value that cannot be resolved offline.
     """
-    _indexes: dict[int, _NameIndex] = field(default_factory=dict)
+    _name_indexes_by_list_id: dict[int, _NameIndex] = field(default_factory=dict)
+    """Many Flux objects search the same list, so its index is cached. A list is not hashable, hence its `id()`."""
 
     def find_values_source(self, entry: YamlNode, owner: Object, siblings: list[Object]) -> Object | None:
         """Return the ConfigMap or Secret that `entry` names, or None.
@@ -80,50 +81,52 @@ class RenderContext:
         object with that name. Prefer the `siblings`, which are applied together with `owner`, and then the object whose
         file is nearest to that of `owner`.
         """
-        named = self._find_by_name(siblings, entry) or self._find_by_name(self.all_objects, entry)
-        candidates = [item for item in named if item.namespace in ("", owner.namespace)]
-        return max(candidates, key=lambda item: _nearness(item.file_path, owner.file_path), default=None)
+        same_name = self._find_by_name(siblings, entry) or self._find_by_name(self.all_objects, entry)
+        candidates = [resource for resource in same_name if resource.namespace in (ANY_NAMESPACE, owner.namespace)]
+        return max(candidates, key=lambda resource: _proximity(resource.file_path, owner.file_path), default=None)
 
-    def _find_by_name(self, items: list[Object], entry: YamlNode) -> list[Object]:
+    def _find_by_name(self, objects: list[Object], entry: YamlNode) -> list[Object]:
         """Return the objects with the `kind` and `name` of the entry. Each list is indexed on its first use."""
-        if id(items) not in self._indexes:
-            groups = group_pairs(((item.kind, item.name), item) for item in items)
-            self._indexes[id(items)] = _NameIndex(items, groups)
-        index = self._indexes[id(items)]
+        if id(objects) not in self._name_indexes_by_list_id:
+            groups = group_pairs(((resource.kind, resource.name), resource) for resource in objects)
+            self._name_indexes_by_list_id[id(objects)] = _NameIndex(objects, groups)
+        index = self._name_indexes_by_list_id[id(objects)]
         return index.by_kind_and_name.get((entry.text("kind"), entry.text("name")), [])
 
     def _flux_sources(self) -> list[Object]:
-        return [item for item in self.all_objects if item.group == FLUX_SOURCE_GROUP]
+        return [resource for resource in self.all_objects if resource.group == FLUX_SOURCE_GROUP]
 
     @cached_property
     def source_urls(self) -> dict[tuple[str, str], str]:
         """Return the URL of each Flux source, by (kind, name)."""
-        return {(item.kind, item.name): item.root.text("spec", "url") for item in self._flux_sources()}
+        return {(resource.kind, resource.name): resource.root.text("spec", "url") for resource in self._flux_sources()}
 
     @cached_property
     def pinned_source_keys(self) -> set[tuple[str, str]]:
         """Return the (kind, name) of each Flux source whose content may differ from this checkout."""
-        return {(item.kind, item.name) for item in self._flux_sources() if _may_differ_from_checkout(item)}
+        return {
+            (resource.kind, resource.name) for resource in self._flux_sources() if _may_differ_from_checkout(resource)
+        }
 
     @cached_property
     def ignore_patterns(self) -> dict[tuple[str, str], str]:
         """Return each Flux source's `spec.ignore` by (kind, name), unless it differs between clusters."""
         # `all_objects` lists a source as kustomize has patched it, and later again as it is written. The first counts.
         sources: dict[SourceLocation, Object] = {}
-        for item in self._flux_sources():
-            sources.setdefault(item.root.place, item)
+        for resource in self._flux_sources():
+            sources.setdefault(resource.root.place, resource)
 
-        variants: dict[tuple[str, str], set[str]] = {}
+        patterns_by_source: dict[tuple[str, str], set[str]] = {}
         for source in sources.values():
-            variants.setdefault((source.kind, source.name), set()).add(source.root.text("spec", "ignore"))
-        return {key: patterns.pop() for key, patterns in variants.items() if len(patterns) == 1}
+            patterns_by_source.setdefault((source.kind, source.name), set()).add(source.root.text("spec", "ignore"))
+        return {key: patterns.pop() for key, patterns in patterns_by_source.items() if len(patterns) == 1}
 
     @cached_property
     def _referenced_urls(self) -> set[str]:
         """The normalized URLs of all repositories that Argo CD or Flux manifests use as a source."""
         urls = list(self.source_urls.values())
-        for item in self.all_objects:
-            urls += _repo_urls(item)
+        for resource in self.all_objects:
+            urls += _repo_urls(resource)
         return {normalize_repo_url(url) for url in urls if url}
 
     @property
@@ -137,7 +140,7 @@ class RenderContext:
         If the repository's git remotes are unknown, return True for any URL. The caller then checks whether the
         source's path exists.
         """
-        is_url_unknown = not url or "{{" in url
+        is_url_unknown = not url or "{{" in url  # an ApplicationSet's unresolved placeholder
         if is_url_unknown or not self.remote_urls:
             return True
         return normalize_repo_url(url) in self.remote_urls
@@ -146,7 +149,7 @@ class RenderContext:
         """Return a failed Build if an Argo CD or Flux object refers to a path that is missing from this repository.
 
         `path_node` is the YAML node that holds the path. `url` is the object's source repository. Return None if
-        the path exists, or if the source is another repository.
+        the path exists, has an unresolved `{{ }}` placeholder, or belongs to another repository.
         """
         path = str(path_node.value)
         if normalize_repo_url(url) not in self.remote_urls or "{{" in path:
@@ -219,13 +222,14 @@ def _may_differ_from_checkout(source: Object) -> bool:
     It may if the source pins a revision, follows a non-default branch or includes other repositories.
     """
     is_pinned = any(source.root.at("spec", "ref", key) for key in ("tag", "semver", "commit", "name"))
+    # The bootstrap source stands for this repository, whatever its branch is called.
     follows_other_branch = (
         source.name != FLUX_BOOTSTRAP_SOURCE and source.root.text("spec", "ref", "branch") not in DEFAULT_REVISIONS
     )
     return is_pinned or follows_other_branch or bool(source.root.items("spec", "include"))
 
 
-def _nearness(path: str, other: str) -> tuple[int, int]:
+def _proximity(path: str, other: str) -> tuple[int, int]:
     """Return a sort key that is larger the closer file `path` is to file `other`.
 
     The number of shared parent folders counts first. On a tie, a less deeply nested `path` is closer.
@@ -234,8 +238,8 @@ def _nearness(path: str, other: str) -> tuple[int, int]:
     return len(parents.intersection(PurePath(other).parents)), -len(parents)
 
 
-def _repo_urls(item: Object) -> Iterator[str]:
+def _repo_urls(resource: Object) -> Iterator[str]:
     """Yield the repository URLs of an Application or of an ApplicationSet's template."""
-    for spec in (("spec",), ("spec", "template", "spec")):
-        yield item.root.text(*spec, "source", "repoURL")
-        yield from (source.text("repoURL") for source in item.root.items(*spec, "sources"))
+    for spec_path in (("spec",), ("spec", "template", "spec")):
+        yield resource.root.text(*spec_path, "source", "repoURL")
+        yield from (source.text("repoURL") for source in resource.root.items(*spec_path, "sources"))

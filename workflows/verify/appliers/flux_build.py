@@ -41,17 +41,18 @@ def build_folder(manifest: Object, folder: str, siblings: list[Object], context:
     if "components" in overlay and manifest.root.text("spec", "ignoreMissingComponents") == "True":
         overlay["components"] = context.existing_components(overlay["components"], folder)
 
-    kustomization = None
+    generated_kustomization = None
     if not context.has_kustomization(folder):
-        kustomization = _default_kustomization(manifest, folder, context)
+        generated_kustomization = _default_kustomization(manifest, folder, context)
     command = _build_command(manifest, folder)
-    cached = context.flux_builder.build(folder, overlay or None, kustomization, command)
+    cached = context.flux_builder.build(folder, overlay or None, generated_kustomization, command)
 
+    # Other Kustomizations may share the cached build, so change only a copy.
     build = replace(cached, objects=list(cached.objects), findings=list(cached.findings))
     for field in ("labels", "annotations"):
-        pairs = manifest.root.entries("spec", "commonMetadata", field)
-        build.objects = [transforms.add_metadata_entries(item, field, pairs) for item in build.objects]
-    _substitute(manifest, build, siblings, context)
+        entries = manifest.root.entries("spec", "commonMetadata", field)
+        build.objects = [transforms.add_metadata_entries(resource, field, entries) for resource in build.objects]
+    _substitute_variables(manifest, build, siblings, context)
     return build
 
 
@@ -61,9 +62,10 @@ def _kustomize_overrides(manifest: Object) -> Overlay:
     for flux_key, kustomize_key in KUSTOMIZE_KEYS.items():
         if node := manifest.root.at("spec", flux_key):
             overlay[kustomize_key] = node
-    if strategic := manifest.root.at("spec", "patchesStrategicMerge"):  # Flux has objects here, kustomize has strings
-        inline = [YamlNode({"patch": patch}, patch.place) for patch in strategic.items()]
-        overlay["patches"] = YamlNode([*manifest.root.items("spec", "patches"), *inline], strategic.place)
+    if merge_patches := manifest.root.at("spec", "patchesStrategicMerge"):
+        # Flux has objects under this key, but kustomize expects strings. So they are passed as inline `patches`.
+        inline = [YamlNode({"patch": patch}, patch.place) for patch in merge_patches.items()]
+        overlay["patches"] = YamlNode([*manifest.root.items("spec", "patches"), *inline], merge_patches.place)
     return overlay
 
 
@@ -74,12 +76,12 @@ def _default_kustomization(manifest: Object, folder: str, context: RenderContext
     """
     # Ignore patterns are relative to the source's root, which is one level up for each part of `spec.path`.
     depth = len(PurePath(f"./{manifest.root.text('spec', 'path')}").parts)
-    root = os.path.normpath(folder + "/.." * depth)
-    ignore = context.ignore_patterns.get(read_source_ref(manifest), "")
+    source_root = os.path.normpath(folder + "/.." * depth)
+    ignore_patterns = context.ignore_patterns.get(read_source_ref(manifest), "")
     resources = []
 
     for path in context.list_manifest_paths(folder):
-        if path.endswith(YAML_SUFFIXES) and not is_ignored(path, root, ignore, context.document_cache):
+        if path.endswith(YAML_SUFFIXES) and not is_ignored(path, source_root, ignore_patterns, context.document_cache):
             resources.append(_resource_for(path, folder, context))
     return to_node({"resources": list(dict.fromkeys(resources))}, manifest.place("spec", "path"))
 
@@ -93,17 +95,17 @@ def _resource_for(path: str, folder: str, context: RenderContext) -> str:
     return file
 
 
-def _substitute(manifest: Object, build: Build, siblings: list[Object], context: RenderContext) -> None:
-    """Apply Flux's `postBuild` variables to `build` in place, and add a problem for each that cannot be resolved."""
-    sources = [
+def _substitute_variables(manifest: Object, build: Build, siblings: list[Object], context: RenderContext) -> None:
+    """Apply Flux's `postBuild` variables to `build` in place, and add a finding for each that cannot be resolved."""
+    value_sources = [
         (entry, context.find_values_source(entry, manifest, siblings))
         for entry in manifest.root.items("spec", "postBuild", "substituteFrom")
     ]
-    variables = PostBuildVariables(manifest.root, sources)
+    variables = PostBuildVariables(manifest.root, value_sources)
     if manifest.root.at("spec", "postBuild"):
         build.unsubstituted_objects = build.objects
-        build.value_sources = sources
-    build.objects = [variables.substitute(item) for item in build.objects]
+        build.value_sources = value_sources
+    build.objects = [variables.substitute(resource) for resource in build.objects]
     build.unresolved_object_keys = variables.unresolved_object_keys
     _report_variable_problems(manifest, build, variables)
 
@@ -111,21 +113,24 @@ def _substitute(manifest: Object, build: Build, siblings: list[Object], context:
 def _report_variable_problems(manifest: Object, build: Build, variables: PostBuildVariables) -> None:
     """Add findings to `build` for the variables that are invalid, unset, or may come from an unread source."""
     for node in variables.invalid_nodes:
-        text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
-        build.findings.append(make_error("build", manifest, node.place, text))
+        message = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
+        build.findings.append(make_error("build", manifest, node.place, message))
 
-    has_checked_objects = any(item.is_checked_kind for item in build.objects)
+    # An unset variable is only a warning in a build without Clusters, pools or other kinds that `verify` checks.
+    has_checked_objects = any(resource.is_checked_kind for resource in build.objects)
     make_finding = make_error if has_checked_objects else make_warning
     for name, node in variables.unset_nodes_by_name.items():
-        text = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
-        build.findings.append(make_finding("build", manifest, node.place, text))
+        message = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
+        build.findings.append(make_finding("build", manifest, node.place, message))
 
     if variables.uncertain_names:
         names = join_truncated(sorted(variables.uncertain_names))
-        text = f"{names} may come from {join_truncated(variables.unreadable_source_names)}, which verify does not read"
+        message = (
+            f"{names} may come from {join_truncated(variables.unreadable_source_names)}, which verify does not read"
+        )
         place = manifest.place("spec", "postBuild", "substituteFrom")
         command = build_and_verify_command(_build_command(manifest, build.folder))
-        build.findings.append(make_warning("unread", manifest, place, text, next=command))
+        build.findings.append(make_warning("unread", manifest, place, message, next=command))
 
 
 def _build_command(manifest: Object, folder: str) -> str:

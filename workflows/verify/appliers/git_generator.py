@@ -15,20 +15,20 @@ from workflows.yamls.located import SourceLocation, YamlNode
 _EMPTY_MAPPING = YamlNode({}, SourceLocation("", 0))
 
 
-def evaluate_git_generator(git: YamlNode, context: RenderContext) -> list[TemplateValues]:
+def evaluate_git_generator(generator: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets of a git generator that reads this repository."""
-    read_values = _directory_values if git.items("directories") else _file_values
-    return [_with_extra_values(values, git) for values in read_values(git, context)]
+    read_parameter_sets = _directory_parameters if generator.items("directories") else _file_parameters
+    return [_with_generator_values(parameters, generator) for parameters in read_parameter_sets(generator, context)]
 
 
-def _directory_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
+def _directory_parameters(generator: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters for each folder that a git directory generator selects."""
-    included, excluded = _split_patterns(git.items("directories"))
+    included, excluded = _split_patterns(generator.items("directories"))
     excluded_folders = set(_folders_matching(excluded, context))
     for path in dict.fromkeys(_folders_matching(included, context)):
         is_hidden = any(part.startswith(".") for part in path.split("/"))
         if path not in excluded_folders and not is_hidden:
-            yield _path_values(git, path)
+            yield _path_parameters(generator, path)
 
 
 def _folders_matching(patterns: list[str], context: RenderContext) -> Iterator[str]:
@@ -37,28 +37,28 @@ def _folders_matching(patterns: list[str], context: RenderContext) -> Iterator[s
             yield path
 
 
-def _file_values(git: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
+def _file_parameters(generator: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
     """Yield the template parameters that an ApplicationSet's git file generator produces.
 
     Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
     gives only the `path` parameters.
     """
-    included, excluded = _split_patterns(git.items("files"))
-    for file in context.file_paths:
-        path = _path_matching(file, included, context)
-        if not path or _path_matching(file, excluded, context):
+    included, excluded = _split_patterns(generator.items("files"))
+    for local_path in context.file_paths:
+        path = _matching_repo_path(local_path, included, context)
+        if not path or _matching_repo_path(local_path, excluded, context):
             continue
 
-        documents = context.document_cache.read_documents(file)
+        documents = context.document_cache.read_documents(local_path)
         content = documents[0] if documents else _EMPTY_MAPPING
-        for mapping in content.items() or [content]:
+        for mapping in content.items() or [content]:  # a file holds either a list of mappings or a single one
             entries = {key: node.to_python() for key, node in mapping.entries().items()}
-            yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
+            yield entries | _path_parameters(generator, os.path.dirname(path) or ".", filename=os.path.basename(path))
 
 
-def _path_matching(file: str, patterns: list[str], context: RenderContext) -> str | None:
+def _matching_repo_path(local_path: str, patterns: list[str], context: RenderContext) -> str | None:
     for pattern in patterns:
-        if path := context.repo_paths.match_file(file, pattern):
+        if path := context.repo_paths.match_file(local_path, pattern):
             return path
     return None
 
@@ -70,8 +70,12 @@ def _split_patterns(entries: list[YamlNode]) -> tuple[list[str], list[str]]:
     return included, excluded
 
 
-def _path_values(git: YamlNode, path: str, filename: str | None = None) -> TemplateValues:
-    """Return a git generator's `path` parameters for a folder, or for the file `filename` in it."""
+def _path_parameters(generator: YamlNode, path: str, filename: str | None = None) -> TemplateValues:
+    """Return a git generator's `path` parameters for a folder, or for the file `filename` in it.
+
+    For `clusters/My_Lab`, `path.basename` is `My_Lab` and `path.basenameNormalized` is `my-lab`. The whole path is both
+    `{{path}}`, which is stored under `OWN_VALUE_KEY`, and `{{.path.path}}` in a Go template.
+    """
     names = {}
     if filename is not None:
         names["filename"] = filename
@@ -81,14 +85,15 @@ def _path_values(git: YamlNode, path: str, filename: str | None = None) -> Templ
     for key, name in names.items():
         fields[f"{key}Normalized"] = re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.")
 
-    if prefix := git.text("pathParamPrefix"):
+    if prefix := generator.text("pathParamPrefix"):
         return {prefix: {"path": fields}}
     return {"path": fields}
 
 
-def _with_extra_values(values: TemplateValues, generator: YamlNode) -> TemplateValues:
+def _with_generator_values(parameters: TemplateValues, generator: YamlNode) -> TemplateValues:
     """Add the generator's own `values` to a parameter set. They may refer to the other parameters."""
     extra = {
-        key: format_value(fill_placeholders(node, values).value) for key, node in generator.entries("values").items()
+        key: format_value(fill_placeholders(node, parameters).value)
+        for key, node in generator.entries("values").items()
     }
-    return {**values, "values": extra} if extra else values
+    return {**parameters, "values": extra} if extra else parameters

@@ -24,12 +24,13 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
     A chart from outside this repository is not rendered, and is only recorded in `context.external_sources`.
     """
     namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
-    chart = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
-    folder = _find_chart_folder(chart, context)
+    # Flux has two ways to name a chart. If both are missing, the report points to the HelmRelease itself.
+    chart_ref = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
+    folder = _find_chart_folder(chart_ref, context)
 
-    label = f"HelmRelease {manifest.name}"
+    display_name = f"HelmRelease {manifest.name}"
     applier = Applier(
-        label,
+        display_name,
         Engine.HELM,
         builds=[],
         manifest=manifest,
@@ -37,14 +38,14 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
         destination_cluster_id=kubeconfig_name(manifest),
     )
     if folder is None or folder not in context.charts.folders:
-        description = f"chart {chart.text('chart') or chart.text('name')}"
+        description = f"chart {chart_ref.text('chart') or chart_ref.text('name')}"
         context.external_sources.append(
-            ExternalSource(manifest, description, chart, _verify_command(manifest), is_chart=True)
+            ExternalSource(manifest, description, chart_ref, _verify_command(manifest), is_chart=True)
         )
         return applier
 
     context.charts.used_folders.add(folder)
-    build = context.charts.build(folder, _helm_release(manifest, namespace, chart, siblings, context))
+    build = context.charts.build(folder, _read_chart_release(manifest, namespace, chart_ref, siblings, context))
     values_from = manifest.root.items("spec", "valuesFrom")
     build.value_sources = [(entry, context.find_values_source(entry, manifest, siblings)) for entry in values_from]
 
@@ -55,47 +56,52 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
     return applier
 
 
-def _find_chart_folder(chart: YamlNode, context: RenderContext) -> str | None:
+def _find_chart_folder(chart_ref: YamlNode, context: RenderContext) -> str | None:
     """Return the local folder that a HelmRelease's chart reference names, or None if it is not in this repository."""
-    source = SourceRef(chart.text("sourceRef", "kind"), chart.text("sourceRef", "name"))
+    source = SourceRef(chart_ref.text("sourceRef", "kind"), chart_ref.text("sourceRef", "name"))
     if source.kind != "GitRepository":
         return None
     if not context.is_this_repository(context.source_urls.get(source, "")):
         return None
-    return context.repo_paths.find_folder(chart.text("chart") or ".")
+    return context.repo_paths.find_folder(chart_ref.text("chart") or ".")
 
 
-def _helm_release(
-    manifest: Object, namespace: str, chart: YamlNode, siblings: list[Object], context: RenderContext
+def _read_chart_release(
+    manifest: Object, namespace: str, chart_ref: YamlNode, siblings: list[Object], context: RenderContext
 ) -> ChartRelease:
     """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
-    files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart.items("valuesFiles")]
-    optional = chart.text("ignoreMissingValuesFiles") == "True"
-    texts = context.read_values_files(manifest, files, _verify_command(manifest), optional=optional)
+    values_files = [(entry, context.repo_paths.find_file(str(entry.value))) for entry in chart_ref.items("valuesFiles")]
+    optional = chart_ref.text("ignoreMissingValuesFiles") == "True"
+    values_texts = context.read_values_files(manifest, values_files, _verify_command(manifest), optional=optional)
 
-    texts += _read_values_from(manifest, siblings, context)
+    values_texts += _read_values_from(manifest, siblings, context)
     if values := manifest.root.at("spec", "values"):
-        texts.append(serialize_values(values))
+        values_texts.append(serialize_values(values))
 
-    paths = tuple(path for _, path in files if path)
+    paths = tuple(path for _, path in values_files if path)
     return ChartRelease(
-        _release_name(manifest), namespace, values_texts=tuple(filter(None, texts)), node=chart, values_files=paths
+        _release_name(manifest),
+        namespace,
+        values_texts=tuple(filter(None, values_texts)),
+        node=chart_ref,
+        values_files=paths,
     )
 
 
 def _read_values_from(manifest: Object, siblings: list[Object], context: RenderContext) -> list[str]:
     """Return the readable values under `valuesFrom`, and record the others in `context.external_sources`."""
-    texts = []
+    values_texts = []
     for entry in manifest.root.items("spec", "valuesFrom"):
         source = context.find_values_source(entry, manifest, siblings)
+        # With `targetPath`, the entry sets a single value instead of supplying a values file. That is not evaluated.
         if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
-            texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
+            values_texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
         else:
             description = f"values of {entry.text('kind')} {entry.text('name')}"
             context.external_sources.append(
                 ExternalSource(manifest, description, entry, _verify_command(manifest), is_helm_values=True)
             )
-    return texts
+    return values_texts
 
 
 def _release_name(manifest: Object) -> str:

@@ -1,6 +1,6 @@
 """The Applier model: an Argo CD Application, Flux object or plain folder, with the objects that it applies."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
 from itertools import chain
@@ -8,7 +8,7 @@ from itertools import chain
 from guards.judge.successor import VARIABLE_PATTERN
 from workflows.verify.findings import VerifyFinding
 from workflows.verify.kustomize.build import Build
-from workflows.verify.objects import Object
+from workflows.verify.objects import Object, ObjectKey
 from workflows.yamls.located import YamlNode
 
 
@@ -33,6 +33,7 @@ class Applier:
     """The name that messages use, such as "Application homelab" or "folder clusters"."""
     gitops_engine: Engine
     builds: list[Build]
+    """The rendered output of each of its sources."""
     manifest: Object | None = None
     """The Application, Kustomization or HelmRelease object itself. None for a folder that no such object refers to."""
     default_namespace: str = ""
@@ -72,10 +73,11 @@ class Applier:
     @cached_property
     def objects(self) -> list[Object]:
         all_objects = chain.from_iterable(build.objects for build in self.builds)
-        return [item for item in all_objects if not _is_local_config(item)]
+        return [resource for resource in all_objects if not _is_local_config(resource)]
 
     @property
     def ksops_generators(self) -> list[Object]:
+        """Return the configurations of KSOPS, the kustomize plugin that decrypts SOPS files."""
         return list(chain.from_iterable(build.ksops_generators for build in self.builds))
 
     @property
@@ -124,13 +126,16 @@ class Applier:
         """Return whether the Flux object has `spec.suspend` set, as is usual while it is being replaced."""
         return self.flux_manifest is not None and self.flux_manifest.root.text("spec", "suspend") == "True"
 
-    def may_substitute_variables(self, item: Object) -> bool:
-        """Return whether a variable that is left in one of the objects may still be replaced before it is applied."""
+    def may_substitute_variables(self, resource: Object) -> bool:
+        """Return whether a variable that is left in one of the objects may still be replaced before it is applied.
+
+        A person, a parent applier or an Argo CD plugin may do that, and so may Flux with values that are not in git.
+        """
         if self.manifest is None:  # nothing shows how it is applied
             return True
         if self._has_variables_in_inputs:
             return True
-        return any(build.is_rendered_by_plugin or item.key in build.unresolved_object_keys for build in self.builds)
+        return any(build.is_rendered_by_plugin or resource.key in build.unresolved_object_keys for build in self.builds)
 
     @cached_property
     def _has_variables_in_inputs(self) -> bool:
@@ -138,21 +143,21 @@ class Applier:
         inputs = [self.manifest]
         for build in self.builds:
             inputs += [source for _, source in build.value_sources]
-        return any(VARIABLE_PATTERN.search(str(item.plain_data)) for item in inputs if item)
+        return any(VARIABLE_PATTERN.search(str(resource.plain_data)) for resource in inputs if resource)
 
-    def object_key(self, item: Object) -> tuple[str, str, str, str]:
+    def object_key(self, resource: Object) -> ObjectKey:
         """Return the object's (group, kind, namespace, name).
 
         An empty namespace becomes this Application's or Kustomization's default.
         """
-        group, kind, namespace, name = item.key
+        group, kind, namespace, name = resource.key
         return group, kind, namespace or self.default_namespace, name
 
 
-def _is_local_config(item: Object) -> bool:
+def _is_local_config(resource: Object) -> bool:
     """Return whether the object is marked local-config, which kustomize omits from its output."""
-    mark = item.annotation_node("config.kubernetes.io/local-config")
-    return mark is not None and str(mark.value).lower() != "false"
+    annotation = resource.annotation_node("config.kubernetes.io/local-config")
+    return annotation is not None and str(annotation.value).lower() != "false"
 
 
 @dataclass
@@ -164,7 +169,7 @@ class ExternalSource:
     description: str
     """The source as messages name it, such as "chart cilium"."""
     node: YamlNode
-    next_command: str = field(default="")
+    next_command: str = ""
     """A command with which the user can inspect the source."""
     is_chart: bool = False
     is_helm_values: bool = False

@@ -34,47 +34,51 @@ MAX_APPLICATIONS = 5_000
 def evaluate_generator(generator: YamlNode, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
     """Return one set of template parameters for each Application that an ApplicationSet generator produces.
 
-    If the repository alone does not determine the parameters, return a single empty set.
+    If the repository alone does not determine the parameters, return a single empty set. Inside a matrix
+    generator, `inherited` holds the parameters from the previous child generator. Elsewhere it is empty.
     """
     selector = generator.at("selector")
-    parameter_sets = _unfiltered_values(generator, inherited, context)
+    parameter_sets = _evaluate_without_selector(generator, inherited, context)
     if selector is None:
         return parameter_sets
     # An empty set stands for unknown parameters, which may match.
-    return [values for values in parameter_sets if not values or _matches_selector(selector, values)]
+    return [parameters for parameters in parameter_sets if not parameters or _matches_selector(selector, parameters)]
 
 
-def _matches_selector(selector: YamlNode, values: TemplateValues) -> bool:
-    """Return whether the values match the generator's label selector."""
+def _matches_selector(selector: YamlNode, parameters: TemplateValues) -> bool:
+    """Return whether the parameters match the generator's label selector."""
     expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     for entry in selector.items("matchExpressions"):
         expressions.append((entry.text("key"), entry.text("operator"), entry.items("values")))
 
     for key, operator, nodes in expressions:
-        value = look_up(values, key)
+        value = look_up(parameters, key)
         label = None if value is None else format_value(value)
-        listed = [node.value for node in nodes if node.value is not None]
+        listed_values = [node.value for node in nodes if node.value is not None]
+        # An invalid operator is not reported here, but evaluated like NotIn.
         known_operator = operator if operator in SELECTOR_OPERATORS else "NotIn"
-        if not meets_expression(label, known_operator, listed):
+        if not meets_expression(label, known_operator, listed_values):
             return False
     return True
 
 
-def _unfiltered_values(generator: YamlNode, inherited: TemplateValues, context: RenderContext) -> list[TemplateValues]:
+def _evaluate_without_selector(
+    generator: YamlNode, inherited: TemplateValues, context: RenderContext
+) -> list[TemplateValues]:
     """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
 
     Inside a matrix generator, `inherited` holds the parameters from the previous child generator.
     """
     generator = generator.map_scalars(partial(fill_placeholders, values=inherited))
-    if (entries := generator.at("list")) is not None:
-        return _list_values(entries, context)
+    if (list_generator := generator.at("list")) is not None:
+        return _evaluate_list(list_generator, context)
     if (git := generator.at("git")) is not None:
         is_local = context.is_this_repository(git.text("repoURL"))
         return evaluate_git_generator(git, context) if is_local else _unknown_parameters()
     if (matrix := generator.at("matrix")) is not None:
-        return _matrix_values(matrix.items("generators"), context)
+        return _evaluate_matrix(matrix.items("generators"), context)
     if (merge := generator.at("merge")) is not None:
-        return _merge_values(merge, context)
+        return _evaluate_merge(merge, context)
     return _unknown_parameters()
 
 
@@ -83,7 +87,7 @@ def _unknown_parameters() -> list[TemplateValues]:
     return [{}]
 
 
-def _list_values(generator: YamlNode, context: RenderContext) -> list[TemplateValues]:
+def _evaluate_list(generator: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
 
     If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
@@ -99,16 +103,18 @@ def _list_values(generator: YamlNode, context: RenderContext) -> list[TemplateVa
     return [element.to_python() for element in elements if element.entries()]
 
 
-def _matrix_values(generators: list[YamlNode], context: RenderContext) -> list[TemplateValues]:
+def _evaluate_matrix(generators: list[YamlNode], context: RenderContext) -> list[TemplateValues]:
     """Return all parameter combinations of a matrix generator's child generators.
 
     The second child may use the first one's values, which take precedence.
     """
-    combinations: list[TemplateValues] = [{}]
+    combinations: list[TemplateValues] = [{}]  # the start of the product: one combination without parameters
     for generator in generators:
         extended: list[TemplateValues] = []
         for inherited in combinations:
-            extended += [_deep_merge(values, inherited) for values in evaluate_generator(generator, inherited, context)]
+            extended += [
+                _deep_merge(parameters, inherited) for parameters in evaluate_generator(generator, inherited, context)
+            ]
             check_application_limit(extended)
         combinations = extended
     return combinations
@@ -120,28 +126,30 @@ def check_application_limit(applications: Sized) -> None:
         raise YamlLimitExceeded(f"{MAX_APPLICATIONS:,} Applications in one ApplicationSet")
 
 
-def _merge_values(merge: YamlNode, context: RenderContext) -> list[TemplateValues]:
+def _evaluate_merge(merge: YamlNode, context: RenderContext) -> list[TemplateValues]:
     """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
 
     Each set of the first child generator is merged with the other children's sets that have the same values for
     `mergeKeys`.
     """
-    keys = [str(key.value) for key in merge.items("mergeKeys")]
+    merge_keys = [str(key.value) for key in merge.items("mergeKeys")]
     per_generator = [evaluate_generator(generator, {}, context) for generator in merge.items("generators")]
     if not per_generator:
         return []
 
     merged = per_generator[0]
     for overrides in per_generator[1:]:
-        merged = [_merge_matching(values, overrides, keys) for values in merged]
+        merged = [_merge_matching(parameters, overrides, merge_keys) for parameters in merged]
     return merged
 
 
-def _merge_matching(values: TemplateValues, others: list[TemplateValues], keys: list[str]) -> TemplateValues:
-    for other in others:
-        if all(look_up(other, key) == look_up(values, key) for key in keys):
-            values = _deep_merge(values, other)
-    return values
+def _merge_matching(
+    parameters: TemplateValues, overrides: list[TemplateValues], merge_keys: list[str]
+) -> TemplateValues:
+    for override in overrides:
+        if all(look_up(override, key) == look_up(parameters, key) for key in merge_keys):
+            parameters = _deep_merge(parameters, override)
+    return parameters
 
 
 def _deep_merge(base: TemplateValues, override: TemplateValues) -> TemplateValues:

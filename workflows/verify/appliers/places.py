@@ -16,44 +16,48 @@ MAX_PARENT_LEVELS = 8
 class RepoPaths:
     """Finds the local folder for a path in the Git repository, such as an Argo CD Application's source path.
 
-    The constructor takes the local path of the repository root as `top`, if known, and the repository's URLs as
-    `remotes`.
+    If the user runs `verify .` in /repo/clusters, one folder has three names: the *repository path* `clusters/prod`,
+    the *local* path `prod`, and the *real* path `/repo/clusters/prod`. `repo_root` is None if git does not report it.
     """
 
-    def __init__(self, folder: str, paths: Iterable[str], top: str | None, remotes: Iterable[str]) -> None:
-        self._real_folder = os.path.realpath(folder)
-        self._folder = os.path.normpath(folder)
-        ancestors = [os.path.normpath(f"{self._real_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)]
-        self._repo_root = top
-        self._candidate_roots = [top, *ancestors] if top else ancestors
-        self.remote_urls = {normalize_repo_url(url) for url in remotes}
+    def __init__(
+        self, folder: str, file_paths: Iterable[str], repo_root: str | None, remote_urls: Iterable[str]
+    ) -> None:
+        self._real_verified_folder = os.path.realpath(folder)
+        self._verified_folder = os.path.normpath(folder)
+        ancestors = [
+            os.path.normpath(f"{self._real_verified_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)
+        ]
+        self._repo_root = repo_root
+        self._candidate_roots = [repo_root, *ancestors] if repo_root else ancestors
+        self.remote_urls = {normalize_repo_url(url) for url in remote_urls}
 
-        self._by_real_path: dict[str, str] = {}
+        self._local_folders: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
-        for parent in {os.path.dirname(path) or "." for path in paths}:
+        for parent in {os.path.dirname(path) or "." for path in file_paths}:
             self._index_folder(parent)
 
     def _index_folder(self, folder: str) -> None:
         """Record a folder and its parents, up to the verified folder."""
-        while (real_path := self._real_path(folder)) not in self._by_real_path:
-            self._by_real_path[real_path] = folder
-            if folder == self._folder:
+        while (real_path := self._real_path(folder)) not in self._local_folders:
+            self._local_folders[real_path] = folder
+            if folder == self._verified_folder:
                 break
             folder = os.path.dirname(folder) or "."
 
     def _real_path(self, path: str) -> str:
-        return os.path.normpath(f"{self._real_folder}/{os.path.relpath(path, self._folder)}")
+        return os.path.normpath(f"{self._real_verified_folder}/{os.path.relpath(path, self._verified_folder)}")
 
     def find_folder(self, path: str) -> str | None:
         """Return the local folder for a repository path, or None."""
         for root in self._candidate_roots:
             candidate = os.path.normpath(f"{root}/{path}")
-            if folder := self._by_real_path.get(candidate) or self._by_real_path.get(os.path.realpath(candidate)):
+            if folder := self._local_folders.get(candidate) or self._local_folders.get(os.path.realpath(candidate)):
                 return folder
 
         # The repository root may be below the verified folder. Accept a folder that ends in the path, if it is unique.
         suffix = f"/{os.path.normpath(path)}"
-        matches = [local for real_path, local in self._by_real_path.items() if real_path.endswith(suffix)]
+        matches = [local for real_path, local in self._local_folders.items() if real_path.endswith(suffix)]
         return matches[0] if len(matches) == 1 else None
 
     def find_file(self, path: str) -> str | None:
@@ -72,7 +76,7 @@ class RepoPaths:
         """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._candidate_roots:
             matches = []
-            for real_path, folder in self._by_real_path.items():
+            for real_path, folder in self._local_folders.items():
                 repo_path = os.path.relpath(real_path, root)
                 if matches_go_glob(repo_path, pattern):
                     matches.append((repo_path, folder))
