@@ -3,7 +3,8 @@
 These waits apply with `preconditions.workloads`. They keep a change that breaks a workload on the first new Node from
 spreading to the other Nodes. A removal that may fix the workload, as after a revert, does not wait.
 
-`baselines` stores what worked before a replacement, and `comparisons` decides whether it works again.
+A baseline lists the workloads that worked on a Node before its machine was removed. It is kept in the replacement's
+record (a `Replacement`). The module `comparisons` decides whether those workloads work again.
 """
 
 from collections.abc import Iterator
@@ -41,8 +42,8 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         successor = find_successor(poll, record)
         if successor is None or not _is_comparison_due(record, successor):
             continue
-        possible_machines = removal_candidates(poll, pool, removal)
-        if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in possible_machines):
+        candidates = removal_candidates(poll, pool, removal)
+        if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in candidates):
             continue
 
         if is_available(successor):
@@ -51,23 +52,24 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
             waits.append(_unavailable_successor_wait(poll, record, successor))
 
     if any(wait.urgent for wait in waits):
-        yield from _deadlock_waits(poll, pool, removal)
+        yield from _upgrade_cycle_waits(poll, pool, removal)
     yield from sorted(waits, key=is_failing_check, reverse=True)
 
 
 def _is_comparison_due(record: Replacement, successor: Machine) -> bool:
+    """Return whether the replacement has got far enough for its workloads to be compared with the baseline."""
     if record.departures_awaiting_hooks:
         return False  # the removal already waits for this record's `afterMachine` hooks
     # A successor that is still starting counts against the budget instead. One that has passed its checks has started.
     return is_available(successor) or record.has_passed_checks
 
 
-def _deadlock_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def _upgrade_cycle_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait if the workload may need a lost worker that is replaced only after the control plane's upgrade."""
-    deadlock = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
-    if deadlock:
+    cycle_description = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
+    if cycle_description:
         remedies = upgrade_cycle_remedies(poll, removal)
-        yield Wait("cycle", deadlock, key=removal.key, remedies=remedies, urgent=True)
+        yield Wait("cycle", cycle_description, key=removal.key, remedies=remedies, urgent=True)
 
 
 def _unavailable_successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:

@@ -97,13 +97,13 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
 
     machines = poll.snapshot.machines_in_pool(pool)
     # Machines that are down until they get a permit must not wait for each other, or none of them could go.
-    excused: set[str] = set()
+    may_be_down: set[str] = set()
     if removal.takes_only_unavailable:
-        excused = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
-    must_be_up = [machine for machine in machines if machine.name not in excused]
+        may_be_down = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
+    must_be_up = [machine for machine in machines if machine.name not in may_be_down]
 
     is_deleting = any(machine.deleting_since is not None for machine in machines)
-    if is_deleting or count_stable_machines(poll, pool) + len(excused) < pool.replicas:
+    if is_deleting or count_stable_machines(poll, pool) + len(may_be_down) < pool.replicas:
         unstable = [machine for machine in must_be_up if not is_stable(machine, poll)]
         awaited = join_machine_names(unstable) if unstable else "a replacement"
         yield Finding("budget", f"waiting for {awaited}")
@@ -111,7 +111,8 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     updating = [machine for machine in must_be_up if is_in_update(machine, poll)]
     if updating:  # the count above overlooks them if the pool has a surplus
         yield Finding("budget", f"waiting for the in-place update of {join_machine_names(updating)}")
-    if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(excused)):
+    # Even if every permit is used, only one machine may be down, or as many as are already waiting for a repair.
+    if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(may_be_down)):
         yield Finding("budget", "an earlier permit of this pool may still be used")
 
 
@@ -132,6 +133,7 @@ def availability_loss_holds(request: PermitRequest) -> Iterator[Finding]:
 
 
 def _would_cost_availability(poll: Poll, pool: Pool, removal: Removal) -> bool:
+    """Return whether the removal takes an available machine that the pool needs, or adds to its worst case."""
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.
     available = [machine for machine in poll.snapshot.machines_in_pool(pool) if is_available(machine)]
     staying = [machine for machine in available if machine not in removal.machines]

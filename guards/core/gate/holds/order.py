@@ -34,6 +34,7 @@ def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:
 
 
 def _unavailable_machine_goes_first(request: PermitRequest) -> Iterator[Finding]:
+    """Wait for a removal that was allowed earlier in this poll, if it or this one takes only unavailable machines."""
     removal = request.removal
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
     for _, earlier in request.allowed_removals_ahead:
@@ -56,15 +57,15 @@ def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
         return
 
     if precedes_control_plane(poll, pool, removal):
-        # The control plane may be waiting for this worker. So the worker goes first, once the control plane is at rest.
-        yield from _control_plane_unsettled(poll)
+        # The control plane may be waiting for this worker. So the worker goes first, once that has settled.
+        yield from _unsettled_control_plane_holds(poll)
         return
 
     yield from control_plane_run_holds(poll)
     control_planes = poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     if any(_has_work_left(poll, control_plane) for control_plane in control_planes):
         yield Finding("order", "the control plane goes first")
-    yield from _control_plane_unsettled(poll)
+    yield from _unsettled_control_plane_holds(poll)
     yield from unfinished_control_plane_holds(poll)
 
 
@@ -72,19 +73,19 @@ def _has_work_left(poll: Poll, pool: Pool) -> bool:
     return bool(predict_removals(poll, pool) or count_worst_case_down(poll, pool) or pool.pending_upgrade_message)
 
 
-def _control_plane_unsettled(poll: Poll) -> Iterator[Finding]:
-    """Yield why the control plane is not at rest."""
+def _unsettled_control_plane_holds(poll: Poll) -> Iterator[Finding]:
+    """Yield why the control plane has not settled: a machine is missing, unhealthy, leaving or being updated."""
     for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
-        count = len(poll.snapshot.machines_in_pool(pool))
-        if count < pool.replicas:
-            yield Finding("order", f"waiting for the control plane ({count} of {pool.replicas} machines exist)")
+        machine_count = len(poll.snapshot.machines_in_pool(pool))
+        if machine_count < pool.replicas:
+            yield Finding("order", f"waiting for the control plane ({machine_count} of {pool.replicas} machines exist)")
         problems = [*pool.unknown_state_reasons, *pool.health_problems]
         if not pool.etcd_healthy:
             problems.append("etcd health is not reported")
         if problems:
             yield Finding("order", f"{pool} has not settled: {join_truncated(problems)}")
 
-    # A control plane of an unsupported kind has no pool, but its Machines still show whether it is at rest.
+    # A control plane of an unsupported kind has no pool, but its Machines still show whether it has settled.
     machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     unsettled = [machine for machine in machines if is_departing(machine) or not is_ready(machine)]
     if unsettled:
@@ -101,8 +102,8 @@ def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
         if poll.parameters.covers(pool.scope):
             continue  # this run grants its permits
         if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
-            run = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
-            yield Finding("new-run", f"{pool} must roll first", remedies=(run,))
+            remedy = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
+            yield Finding("new-run", f"{pool} must roll first", remedies=(remedy,))
 
 
 def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -112,11 +113,11 @@ def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
     yet, because it can be in a later sync wave.
     """
     if has_new_template(request.poll, request.pool):
-        submit = commands.submit_for_pool(request.poll, request.pool)
+        submit_command = commands.submit_for_pool(request.poll, request.pool)
         needs_control_plane_run = any(control_plane_run_holds(request.poll))
         if needs_control_plane_run:
-            submit = commands.submit(request.poll, scope=Scope.ALL)
-        yield Finding("new-run", "its template changed during this run", remedies=(_new_run_remedy(submit),))
+            submit_command = commands.submit(request.poll, scope=Scope.ALL)
+        yield Finding("new-run", "its template changed during this run", remedies=(_new_run_remedy(submit_command),))
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
@@ -132,5 +133,5 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
     return any(machine.outdated_reasons and is_ready(machine) for machine in machines)
 
 
-def _new_run_remedy(submit: str) -> Remedy:
-    return new_run_remedy(submit, text="start a run, unless the trigger has queued one")
+def _new_run_remedy(submit_command: str) -> Remedy:
+    return new_run_remedy(submit_command, text="start a run, unless the trigger has queued one")

@@ -6,6 +6,8 @@ It holds a machine until the earlier successors are available. From then on, the
 For example, a check waits for Ceph to recover after each machine. Wiping w-2 before that check has passed for w-1 could
 destroy a second copy of the same data. A pool with such a *data safeguard* is called *guarded*. The limit is the
 budget, or one if there are per-machine hooks or this is a repair run.
+
+Each open replacement has a *record* in the RolloutPermit. A removal is *ahead* if it was allowed earlier in this poll.
 """
 
 from collections.abc import Iterator
@@ -52,13 +54,15 @@ def _large_scale_down_holds(request: PermitRequest) -> Iterator[Finding]:
     if not has_data_safeguards(poll, pool_key_of(pool)) or len(to_wipe) <= limit:
         return
 
-    count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
-    remedies = [safe_remedy(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
+    machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
+    remedies = [
+        safe_remedy(f"set replicas of {pool} to {machine_count} in git, submit, and scale down after the rollout")
+    ]
     override_text = "remove them together, which skips their checks and hooks and can lose their data"
     override = commands.override_remedy(poll, to_wipe[0], override_text)
     remedies += overrides_unless_last_copy(poll, to_wipe, override)
-    limits = f"the soak time, checks or hooks allow {limit} at a time"
-    text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limits}"
+    limit_text = f"the soak time, checks or hooks allow {limit} at a time"
+    text = f"Cluster API would remove {len(to_wipe)} machines in one write, and {limit_text}"
     yield Finding("scale-down", text, remedies=tuple(remedies))
 
 
@@ -80,15 +84,15 @@ def _imminent_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
     removal = request.removal
     limit = max_open_replacements(poll, *SCOPES)
     is_guarded_ahead = _is_guarded_removal_ahead(request)
-    recorded = _counted_record_names(request, is_guarded_ahead=is_guarded_ahead)
-    machines_ahead = _unrecorded_machines_ahead(request, recorded, is_guarded_ahead=is_guarded_ahead)
+    record_names = _counted_record_names(request, is_guarded_ahead=is_guarded_ahead)
+    machines_ahead = _unrecorded_machines_ahead(request, record_names, is_guarded_ahead=is_guarded_ahead)
 
-    count = len(recorded) + len(machines_ahead) + len(machines_with_data(removal))
-    if machines_ahead and count > limit:
+    open_count = len(record_names) + len(machines_ahead) + len(machines_with_data(removal))
+    if machines_ahead and open_count > limit:
         yield Finding("replacement", f"the replacement of {join_machine_names(machines_ahead)} comes first")
 
     overridden = [pool for pool in _overridden_pools(request) if _either_is_guarded(request, pool)]
-    if overridden and count + len(overridden) > limit:
+    if overridden and open_count + len(overridden) > limit:
         yield Finding("replacement", f"{join_truncated(map(str, overridden))} is open and rolls without permits")
 
 
@@ -102,12 +106,14 @@ def _counted_record_names(request: PermitRequest, *, is_guarded_ahead: bool) -> 
     return {record.name for record in find_competing_replacements(poll, request.pool, removal)}
 
 
-def _unrecorded_machines_ahead(request: PermitRequest, recorded: set[str], *, is_guarded_ahead: bool) -> list[Machine]:
+def _unrecorded_machines_ahead(
+    request: PermitRequest, record_names: set[str], *, is_guarded_ahead: bool
+) -> list[Machine]:
     """Return the machines that get a permit earlier in this poll, and whose new records will count too."""
     machines_ahead = []
     for pool, earlier in request.allowed_removals_ahead:
         if is_guarded_ahead or _either_is_guarded(request, pool):
-            machines_ahead += [machine for machine in machines_with_data(earlier) if machine.name not in recorded]
+            machines_ahead += [machine for machine in machines_with_data(earlier) if machine.name not in record_names]
     return machines_ahead
 
 
@@ -133,14 +139,14 @@ def _overridden_pools(request: PermitRequest) -> list[Pool]:
     if request.removal.loss is Loss.BROKEN and request.pool.scope is Scope.CONTROL_PLANE:
         return []  # etcd does not wait for workers
 
-    replacing = {record.pool_key for record in open_replacements(poll) if record.available_at is None}
+    recorded_pool_keys = {record.pool_key for record in open_replacements(poll) if record.available_at is None}
     overridden_pools = []
     for pool in poll.snapshot.pools:
         if not is_gate_open(poll.snapshot, pool) or not predict_removals(poll, pool):
             continue
         if pool.is_exempt:
             continue  # the user has chosen not to have it counted
-        if pool_key_of(pool) in replacing:
+        if pool_key_of(pool) in recorded_pool_keys:
             continue  # its record is counted already
         if pool.is_paused or count_blocked_replicas(poll, pool):
             continue  # its controller removes nothing now

@@ -34,6 +34,7 @@ def explains_removal(permit: Permit, machine: Machine, snapshot: Snapshot) -> bo
         for machine_set in pool.machine_sets:
             if machine_set.uid != machine.machine_set_uid or not is_permit_for(permit, machine_set):
                 continue
+            # A scale-down changes the generation, so a different one means that the permit is used up.
             is_used = machine_set.generation != permit.generation
             is_within_limit = machine_set.replicas >= (permit.min_replicas or 0)
             is_still_shrinking = len(machines_in_set(snapshot, pool, machine_set)) > machine_set.replicas
@@ -95,5 +96,5 @@ def find_unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
 
 
 def _permits_and_overrides(snapshot: Snapshot) -> tuple[Permit, ...]:
-    """Return all permits and overrides. Even an expired one explains a removal that it has admitted."""
+    """Return all permits and overrides. Unlike `gate_of`, keep expired ones: they explain earlier removals."""
     return (snapshot.gate or Gate()).permits_and_overrides

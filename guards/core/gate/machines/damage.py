@@ -2,6 +2,7 @@
 
 The damage of a repair run is the set of machines that were unavailable at its first poll. It only ever shrinks.
 For example, w-1 and w-2 are down when the run begins, so it may replace them. If w-3 fails later, the run waits for it.
+The run state stores the damage as `repair_target_uids`, which is None until a repair run has polled once.
 """
 
 from guards.core.gate.machines.order import sort_by_deletion_order
@@ -30,8 +31,8 @@ def _unrecovered_uids(poll: Poll) -> frozenset[str]:
     uids = {machine.uid for machine in recorded_last_copies(poll)}
     uids.update(machine.uid for machine in find_unavailable_machines(poll.snapshot))
     uids.update(poll.run_state.repair_target_uids or ())
-    suspects = [machine for machine in poll.snapshot.machines if machine.uid in uids]
-    return frozenset(machine.uid for machine in suspects if not is_in_service(machine, poll))
+    once_down = [machine for machine in poll.snapshot.machines if machine.uid in uids]
+    return frozenset(machine.uid for machine in once_down if not is_in_service(machine, poll))
 
 
 def recorded_last_copies(poll: Poll) -> list[Machine]:
@@ -52,7 +53,7 @@ def repair_candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]
         if is_available(machine) or is_departing(machine):
             continue
         if pool.scope is Scope.WORKERS and machine.machine_set_uid != removal.permit.uid:
-            continue
+            continue  # a permit for workers covers only one MachineSet
         if machine.uid in damaged_uids(poll) or holds_no_data(poll, machine):
             machines.append(machine)
     return list(sort_by_deletion_order(poll.snapshot, pool, machines))
@@ -63,14 +64,14 @@ def machines_in_transition(poll: Poll) -> list[Machine]:
     snapshot = poll.snapshot
     in_shrinking_pool = _uids_in_shrinking_pools(snapshot)
     scaled_away = _scaled_away_uids(snapshot)
-    down_at_start = damaged_uids(poll)
+    damaged = damaged_uids(poll)
     awaited = []
     for machine in snapshot.machines:
         if is_departing(machine) or machine.in_place_update_message or machine.uid in scaled_away:
             awaited.append(machine)
         elif holds_no_data(poll, machine) and (machine.outdated_reasons or machine.uid in in_shrinking_pool):
             continue  # it is to be removed, so its start is not worth waiting for
-        elif machine.uid not in down_at_start and not is_in_service(machine, poll):
+        elif machine.uid not in damaged and not is_in_service(machine, poll):
             awaited.append(machine)
     return awaited
 

@@ -22,25 +22,26 @@ def never_ready_workers(poll: Poll) -> frozenset[str]:
 
 
 def _compute_never_ready(poll: Poll) -> frozenset[str]:
-    stored = gate_of(poll.snapshot).records
-    once_ready_names = {record.successor_name for record in stored.replacements if record.successor_was_ready}
+    records = gate_of(poll.snapshot).records
+    once_ready_names = {record.successor_name for record in records.replacements if record.successor_was_ready}
     # The roster is the stored list of the machines that may hold data. An entry is `NAME` or `NAME@STATE`.
-    on_roster: set[str] = set()
-    for roster in stored.machine_names_by_pool.values():
-        on_roster.update(entry.partition("@")[0] for entry in roster)
+    roster_names: set[str] = set()
+    for roster in records.machine_names_by_pool.values():
+        roster_names.update(entry.partition("@")[0] for entry in roster)
 
     names = set()
     for worker in poll.snapshot.machines_in_scope(Scope.WORKERS):
         if not worker.was_never_available or worker.name in once_ready_names:
             continue
-        if _looks_unused(worker, on_roster) and _has_reliable_conditions(poll, worker):
+        if _looks_unused(worker, roster_names) and _has_reliable_conditions(poll, worker):
             names.add(worker.name)
     return frozenset(names)
 
 
-def _looks_unused(worker: Machine, on_roster: set[str]) -> bool:
+def _looks_unused(worker: Machine, roster_names: set[str]) -> bool:
+    """Return whether the worker's Node appears never to have been Ready."""
     if worker.deleting_since:  # a deletion overwrites the Node's conditions, so rely on what the run has recorded
-        return worker.name not in on_roster
+        return worker.name not in roster_names
     return worker.was_node_never_ready
 
 
@@ -58,4 +59,4 @@ def _has_reliable_conditions(poll: Poll, machine: Machine) -> bool:
     if connected_at is None or connected_at > machine.created_at:
         return False
     ready_times = (other.ready_since for other in poll.snapshot.machines if is_ready(other) and other.ready_since)
-    return any(since + SAME_AGE_TOLERANCE < machine.created_at for since in ready_times)
+    return any(ready_at + SAME_AGE_TOLERANCE < machine.created_at for ready_at in ready_times)

@@ -56,6 +56,7 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
         return False
     if machine.node_name:
         return is_ready(machine) or machine.node_ready_status is Ready.TRUE
+    # Cluster API has found no Node, but one may be running all the same.
     return ready_condition_age(machine, poll) >= poll.parameters.repair_after
 
 
@@ -70,18 +71,21 @@ def never_had_a_node(machine: Machine) -> bool:
 def _node_downtime(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = poll.snapshot.cluster
-    since = machine.node_ready_since
+    down_since = machine.node_ready_since
     if not machine.node_name or machine.node_ready_status is Ready.TRUE:
         return timedelta(0)
-    if since is None or cluster.remote_connection_status is not Ready.TRUE:
+    if down_since is None or cluster.remote_connection_status is not Ready.TRUE:
         return timedelta(0)  # the downtime is unknown
     if cluster.remote_connection_since:
-        since = max(since, cluster.remote_connection_since)
-    return timestamp_age(since, poll)
+        down_since = max(down_since, cluster.remote_connection_since)
+    return timestamp_age(down_since, poll)
 
 
 def available_since(machine: Machine, pool: Pool | None) -> datetime:
-    """Return when an available machine became so, by the API server's clock."""
+    """Return when an available machine became so, by the API server's clock.
+
+    It must have been Ready for the pool's `minReadySeconds`, and any in-place update must have had time to settle.
+    """
     ready_at = machine.ready_since or machine.created_at
     update_ended_at = update_end_time(machine)
     available_at = ready_at
@@ -101,15 +105,15 @@ def spec_applied_at(machine: Machine) -> datetime:
 
 def time_until_health_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
-    timers = []
+    times_left = []
     for machine in poll.snapshot.machines:
         threshold = STABLE_AFTER if is_available(machine) else DOWN_AFTER
-        timers.append(threshold - ready_condition_age(machine, poll))
+        times_left.append(threshold - ready_condition_age(machine, poll))
         if is_settling_after_update(machine, poll):
-            timers.append(UPDATE_SETTLE_TIME - ready_condition_age(machine, poll))
+            times_left.append(UPDATE_SETTLE_TIME - ready_condition_age(machine, poll))
         if not is_ready(machine):
-            timers.append(poll.parameters.repair_after - _node_downtime(machine, poll))
-    return min((time_left for time_left in timers if time_left > timedelta(0)), default=timedelta.max)
+            times_left.append(poll.parameters.repair_after - _node_downtime(machine, poll))
+    return min((time_left for time_left in times_left if time_left > timedelta(0)), default=timedelta.max)
 
 
 def ready_condition_age(machine: Machine, poll: Poll) -> timedelta:

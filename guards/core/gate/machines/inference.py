@@ -43,8 +43,8 @@ def infer_replacements(poll: Poll, group: PoolMachines) -> Iterator[Replacement]
 
     if _is_rolling_out(poll, group):
         pool_name = group.pool_key.rpartition("/")[2]
-        unfilled = group.replicas - len(provisioned) - len(departing)
-        for number in range(1, unfilled + 1):
+        missing_count = group.replicas - len(provisioned) - len(departing)
+        for number in range(1, missing_count + 1):
             yield _inferred_record(poll, group, f"{pool_name}-replica-{number}")
 
 
@@ -58,7 +58,7 @@ def _successor_records(poll: Poll, group: PoolMachines, provisioned: list[Machin
 
 
 def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
-    """Return whether the pool has outdated machines, or an earlier release left its checks unfinished."""
+    """Return whether the pool has outdated machines, or an older version of this tool left checks unfinished."""
     if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed_pool_uids:
         return True
     return any(machine.outdated_reasons for machine in group.machines)
@@ -67,10 +67,10 @@ def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
 def _likely_successors(poll: Poll, group: PoolMachines, provisioned: list[Machine]) -> list[Machine]:
     """Return the machines that the current rollout seems to have created or updated, oldest first."""
     is_rolling_out = _is_rolling_out(poll, group)
-    oldest_outdated = _oldest_outdated_time(poll, group.pool)
+    oldest_outdated_at = _oldest_outdated_time(poll, group.pool)
     successors = []
     for machine in sorted(provisioned, key=spec_applied_at):
-        is_newer = _is_clearly_newer(machine, oldest_outdated)
+        is_newer = _is_clearly_newer(machine, oldest_outdated_at)
         # In a pool that has outdated machines, age is no evidence: `clusterctl move` gives all Machines the same age.
         is_result_of_rollout = not machine.outdated_reasons and (is_rolling_out or is_newer)
         if is_result_of_rollout or is_in_update(machine, poll) or _is_newer_than_last_permit(poll, machine):
@@ -78,8 +78,8 @@ def _likely_successors(poll: Poll, group: PoolMachines, provisioned: list[Machin
     return successors
 
 
-def _is_clearly_newer(machine: Machine, oldest_outdated: datetime | None) -> bool:
-    return oldest_outdated is not None and spec_applied_at(machine) > oldest_outdated + SAME_AGE_TOLERANCE
+def _is_clearly_newer(machine: Machine, oldest_outdated_at: datetime | None) -> bool:
+    return oldest_outdated_at is not None and spec_applied_at(machine) > oldest_outdated_at + SAME_AGE_TOLERANCE
 
 
 def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
@@ -90,7 +90,7 @@ def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
     is_in_place = bool(update_marker(successor))
-    # Earlier releases kept their last permit, which proves that a newer machine is a successor.
+    # Older versions of this tool kept their last permit, which proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
     was_ready = is_in_place or not _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)
@@ -100,11 +100,11 @@ def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -
 def _is_newer_than_last_permit(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine was created or updated after the latest stored permit was granted."""
     permits = gate_of(poll.snapshot).permits
-    last_grant = max((permit.granted_at for permit in permits if permit.granted_at), default=None)
-    if last_grant is None or spec_applied_at(machine) < last_grant:
+    last_granted_at = max((permit.granted_at for permit in permits if permit.granted_at), default=None)
+    if last_granted_at is None or spec_applied_at(machine) < last_granted_at:
         return False
     # A restore recreates every Machine, so the comparison is meaningful only if some Machine is older than the permit.
-    return any(other.created_at < last_grant for other in poll.snapshot.machines)
+    return any(other.created_at < last_granted_at for other in poll.snapshot.machines)
 
 
 def _oldest_outdated_time(poll: Poll, pool: Pool | None) -> datetime | None:

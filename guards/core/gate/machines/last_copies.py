@@ -55,7 +55,7 @@ def _endangers_data(poll: Poll, machine: Machine) -> bool:
     if poll.parameters.repair:
         return machine.uid in damaged_uids(poll) or not is_ready(machine)
     if is_state_unknown(machine):
-        return False  # a lost connection hides every machine, and the run then grants no permit at all
+        return False  # after a lost connection every state is unknown, and the run grants no permit at all
     return machine.name not in never_ready_workers(poll)
 
 
@@ -97,15 +97,16 @@ def record_damage(poll: Poll) -> RunState:
 
 
 def _last_copies_to_keep(poll: Poll) -> frozenset[str]:
-    protected_names = last_copy_names(poll)
-    still_protected = set(_unlisted_last_copies(poll))
+    """Return the last copies to store for the next poll: all whose recovery has not been confirmed."""
+    current_names = last_copy_names(poll)
+    kept_names = set(_absent_last_copies(poll))
     for machine in poll.snapshot.machines:
-        if machine.name in protected_names and not is_recovery_confirmed(poll, machine):
-            still_protected.add(machine.name)
-    return frozenset(still_protected)
+        if machine.name in current_names and not is_recovery_confirmed(poll, machine):
+            kept_names.add(machine.name)
+    return frozenset(kept_names)
 
 
-def _unlisted_last_copies(poll: Poll) -> frozenset[str]:
+def _absent_last_copies(poll: Poll) -> frozenset[str]:
     """Return the recorded last copies that are missing from the snapshot, unless the operator has named them.
 
     Such a machine need not be gone: its pool may be exempt for a while. If it is gone, its entry has no effect.

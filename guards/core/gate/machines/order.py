@@ -22,7 +22,7 @@ MARKED_PRIORITY = 80.0  # it has the `delete-machine` annotation
 UPDATING_PRIORITY = 75.0
 UNHEALTHY_PRIORITY = 50.0
 HEALTHY_PRIORITY = 20.0
-SKIPPED_PRIORITY = -1.0
+SKIPPED_PRIORITY = -1.0  # sorts last a machine that an in-place update passes over
 
 TEN_DAYS_IN_SECONDS = 864_000
 """The time constant with which a healthy machine's priority changes with its age."""
@@ -134,11 +134,11 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     if machine.has_failed_health_condition or not machine.node_name:
         return UNHEALTHY_PRIORITY
 
-    # With order Oldest, a healthy machine of about a year ties with an unhealthy one.
-    seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
-    by_age = UNHEALTHY_PRIORITY * (1 - math.exp(-seconds / TEN_DAYS_IN_SECONDS))
+    # The age priority rises from 0 towards UNHEALTHY_PRIORITY, and ties with it after about a year.
+    age_seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
+    age_priority = UNHEALTHY_PRIORITY * (1 - math.exp(-age_seconds / TEN_DAYS_IN_SECONDS))
     if pool.deletion_order == "Oldest":
-        return by_age
+        return age_priority
     if pool.deletion_order == "Newest":
-        return UNHEALTHY_PRIORITY - by_age
+        return UNHEALTHY_PRIORITY - age_priority
     return HEALTHY_PRIORITY

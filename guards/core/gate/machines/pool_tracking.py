@@ -34,9 +34,9 @@ def track_pool(poll: Poll, group: PoolMachines, stored: ReplacementRecords) -> I
     if is_new_pool and not started:
         started.update({record.name: record for record in infer_replacements(poll, group)})
 
-    machines = {machine.name: machine for machine in group.machines}
+    machines_by_name = {machine.name: machine for machine in group.machines}
     for name in find_departed_names(last_roster, group.roster_entries):
-        machine = machines.get(name)
+        machine = machines_by_name.get(name)
         # If w-4 replaced w-1 and departs while that record is open, the record of w-1 starts again.
         continued = next((earlier for earlier in started.values() if earlier.successor_name == name), None)
         record = continued or open_record(poll, group.pool_key, name, machine, stored=stored_records.get(name))
@@ -44,7 +44,7 @@ def track_pool(poll: Poll, group: PoolMachines, stored: ReplacementRecords) -> I
 
     matched = _match_started_records(poll, group, stored, list(started.values()))
     for record in matched:
-        yield with_successor_progress(poll, group, record, machines.get(record.successor_name))
+        yield with_successor_progress(poll, group, record, machines_by_name.get(record.successor_name))
     yield from _upcoming_records(poll, group, stored_records, matched)
 
 
@@ -62,6 +62,7 @@ def _match_started_records(
     """Return the started records, each with its successor if it has one."""
     roster_names = {parse_entry_name(entry) for entry in _last_roster(group, stored)}
     matched = list(match_successors(poll, group, started, roster_names))
+    # A Cluster that is restored from a backup gets a new UID.
     is_restored = bool(stored.cluster_uid) and stored.cluster_uid != poll.snapshot.cluster.uid
     if is_restored:  # a successor may have been Ready after the backup was taken
         return [replace(record, successor_was_ready=True) for record in matched]
@@ -98,17 +99,17 @@ def open_record(
 def _with_departure(poll: Poll, record: Replacement, name: str, machine: Machine | None) -> Replacement:
     """Return the record, without its earlier progress, for a machine that is deleting, gone or updated in place."""
     deleting_since = machine.deleting_since if machine else None
-    fresh = Replacement(
+    restarted = Replacement(
         name=record.name,
         pool_key=record.pool_key,
         cause=record.cause,
         opened_at=record.opened_at,
-        workload_baseline=record.workload_baseline,  # the first one, because a successor may be broken
+        workload_baseline=record.workload_baseline,  # the original machine's, because a successor may be broken
         removal_started_at=deleting_since or poll.snapshot.server_time,
     )
     if machine is None or is_departing(machine):
-        return replace(fresh, removed_machine_name=name)
+        return replace(restarted, removed_machine_name=name)
 
     # The Machine stays, but its roster entry has changed. It is its own successor, and may still hold its data.
     was_updated = bool(update_marker(machine))
-    return replace(fresh, successor_name=name, is_in_place=was_updated, successor_was_ready=True)
+    return replace(restarted, successor_name=name, is_in_place=was_updated, successor_was_ready=True)

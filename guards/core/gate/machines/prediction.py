@@ -5,6 +5,8 @@ If the prediction is wrong, the admission policy rejects the controller's write,
 For example, a MachineDeployment has 3 replicas, all healthy and in one old MachineSet. Its controller will lower that
 set to 2, so the permit has `min_replicas=2` and the loss is `HEALTHY`. If one of the three is broken and goes first,
 `min_replicas` is the same, but the loss is `BROKEN`.
+
+A *spare* removal is expected to take only machines that the pool does not rely on: unavailable or surplus ones.
 """
 
 from guards.core.gate.machines.accounting import machines_in_set
@@ -112,16 +114,19 @@ def _max_removals_per_write(pool: Pool) -> int:
 
 
 def _predict_for_repair(poll: Poll, pool: Pool, old_sets: list[MachineSet]) -> Removal:
-    """Return the controller's next scale-down. If it plans none, assume one machine, preferably of a degraded set."""
+    """Return the controller's next scale-down.
+
+    If it plans none, assume that it takes one machine, preferably from a MachineSet that has an unavailable one.
+    """
     scale_downs = predict_scale_downs(poll.snapshot, pool)
     requested_sets = [machine_set for machine_set in old_sets if machine_set.uid in scale_downs]
-    degraded_sets = []
+    sets_with_unavailable = []
     for machine_set in old_sets:
         machines = machines_in_set(poll.snapshot, pool, machine_set)
         if not all(is_available(machine) for machine in machines):
-            degraded_sets.append(machine_set)
+            sets_with_unavailable.append(machine_set)
 
-    candidates = requested_sets or degraded_sets or old_sets
+    candidates = requested_sets or sets_with_unavailable or old_sets
     next_set = candidates[0]
     removed_count = scale_downs.get(next_set.uid, 1)
     return build_spare_removal(poll, pool, next_set, min_replicas=next_set.replicas - removed_count)
