@@ -147,30 +147,29 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     if is_cli:
         protect_program_export(changes)
 
-    deleted_paths = {change.path for change in changes if change.new is None}
-    files_afterwards = {*existing_files(site, root), *text_by_path} - deleted_paths
+    paths_after_export = _paths_after_export(site, root, text_by_path, changes)
 
     # The changes were planned on normalized text, but a diff must apply to each file exactly as it is on disk.
     changes_on_disk = tuple(change.against(read_verbatim(root / change.path)) for change in changes)
     if not check:
         write_changes(root, changes_on_disk)
 
-    todos = tuple(required_edits(site, user_kustomizations, files_afterwards, text_by_path))
-    templates = _hook_templates(site, text_by_path)
+    todos = tuple(required_edits(site, user_kustomizations, paths_after_export, text_by_path))
+    templates = _parse_templates_if_hooks(site, text_by_path)
     notes = (*patch_report.warnings, *_collect_notes(site, root, user_kustomizations, changes, templates))
 
-    step_warning = step_image_warning(site, user_kustomizations)
-    image_warnings = [step_warning] if step_warning else []
-    image_warnings += hook_image_warnings(site, templates, user_kustomizations)
+    step_placeholder_warning = step_image_warning(site, user_kustomizations)
+    placeholder_warnings = [step_placeholder_warning] if step_placeholder_warning else []
+    placeholder_warnings += hook_image_warnings(site, templates, user_kustomizations)
     return Exported(
         files=tuple(text_by_path),
         changes=changes_on_disk,
         todos=todos,
         notes=notes,
         validation=patch_report.validation_message,
-        placeholder="\n".join(image_warnings),
+        placeholder="\n".join(placeholder_warnings),
         not_checked=tuple(patch_report.skipped_check_messages),
-        has_image=not step_warning,
+        has_image=not step_placeholder_warning,
     )
 
 
@@ -185,7 +184,15 @@ def _render_files(
     return {path: text for path, text in text_by_path.items() if path not in user_kustomizations}
 
 
-def _hook_templates(site: Site, text_by_path: dict[PurePosixPath, str]) -> dict[str, Manifest]:
+def _paths_after_export(
+    site: Site, root: Path, text_by_path: dict[PurePosixPath, str], changes: list[Change]
+) -> set[PurePosixPath]:
+    """Return the files that the exported folders will contain once the changes are written."""
+    deleted_paths = {change.path for change in changes if change.new is None}
+    return {*existing_files(site, root), *text_by_path} - deleted_paths
+
+
+def _parse_templates_if_hooks(site: Site, text_by_path: dict[PurePosixPath, str]) -> dict[str, Manifest]:
     """Return the exported templates by name, if there are hooks. Building them again would import the hooks twice."""
     if not site.has_hooks:
         return {}

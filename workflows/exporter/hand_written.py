@@ -1,4 +1,8 @@
-"""The kustomizations that the user maintains. `export` reports what they lack, and edits only their image pin."""
+"""Check the kustomizations that the user maintains against the exported files.
+
+`export` never overwrites such a file. It reports each required edit as a `Todo`, and optional ones as notes. The only
+part that it edits, and only with `--image`, is the pin: the tag or digest of the step image under `images:`.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -124,15 +128,16 @@ def required_edits(
 
 
 def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) -> Site:
-    """Return the site with the former default of `image.name`, if a user's kustomization still refers to that name.
+    """Return the site with `LEGACY_DEFAULT_IMAGE` as its image, if a user's kustomization still refers to that name.
 
     Such a kustomization replaces the default image with the user's own. Under the new default name, its `images:` entry
     would no longer match, and the steps would get a placeholder.
     """
-    uses_former_name = any(
+    uses_legacy_name = any(
         kustomize.find_image_entries(content, LEGACY_DEFAULT_IMAGE) for _, content in user_kustomizations.values()
     )
-    if "name" in site.image.model_fields_set or not uses_former_name:
+    is_name_configured = "name" in site.image.model_fields_set
+    if is_name_configured or not uses_legacy_name:
         return site
     image = site.image.model_copy(update={"name": LEGACY_DEFAULT_IMAGE})
     return site.model_copy(update={"image": image})

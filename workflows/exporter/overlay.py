@@ -69,7 +69,7 @@ _File = tuple[str, list[Manifest]]
 
 
 def render_overlay(site: Site) -> dict[PurePosixPath, str]:
-    """Return the text of every file that `export` writes, keyed by its path in the repository.
+    """Return the text of every file that `export` overwrites, keyed by its path in the repository.
 
     Raises SiteError if a generated Kubernetes object is too large.
     """
@@ -93,7 +93,7 @@ def _dump(document: Manifest) -> str:
 def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
     """Return the required content of each folder's kustomization, by path, whether it is generated or the user's.
 
-    The drill is not required: runs work without it.
+    The WorkflowTemplate of `capi-rollout drill` is not required, because runs work without it.
     """
     rollout_files = dict(_capi_rollout_files(site))
     by_folder = _build_kustomizations(site, rollout_files, with_drill=False)
@@ -102,7 +102,8 @@ def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
 
 def kustomization_paths(site: Site) -> list[PurePosixPath]:
     """Return the path of each overlay folder's kustomization file, without the cost of building any manifests."""
-    return [_kustomization_path(folder) for folder, _ in _build_kustomizations(site, rollout_files=())]
+    cluster_folders = [cluster.overlay for cluster in site.clusters if cluster.overlay]
+    return [_kustomization_path(folder) for folder in ("argo-workflows", "capi-rollout", *cluster_folders, "argo-cd")]
 
 
 def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
@@ -135,7 +136,7 @@ def _build_files(site: Site) -> Iterator[_File]:
     if site.windows:
         yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows_patch(site.windows)]
 
-    for folder, content in _build_kustomizations(site, rollout_files):
+    for folder, content in _build_kustomizations(site, rollout_files, with_drill=True):
         if folder in FULLY_GENERATED_FOLDERS:
             yield f"{folder}/{KUSTOMIZATION_FILE}", [content]
 
@@ -208,12 +209,12 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
 
 
 def _build_kustomizations(
-    site: Site, rollout_files: Iterable[str], *, with_drill: bool = True
+    site: Site, rollout_files: Iterable[str], *, with_drill: bool
 ) -> Iterator[tuple[str, Manifest]]:
     """Yield the name and the kustomization of each exported overlay folder.
 
     `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
-    would be slow for many clusters. A caller that ignores that folder's kustomization passes none.
+    would be slow for many clusters.
     """
     yield "argo-workflows", _argo_kustomization(site, with_drill=with_drill)
     resources = (PurePosixPath(path).name for path in rollout_files)

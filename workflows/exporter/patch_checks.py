@@ -58,13 +58,13 @@ def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | No
         check_size(patches, findings)
         check_unquoted_values(patches, findings)
         check_boms(patches, read_exported, findings)
-    talosctl_note = _apply_rules(site, pools, findings)
+    validation_message = _apply_rules(site, pools, findings)
 
     if findings.errors:
         raise BadPatches(format_messages(findings.errors))
     return PatchReport(
         warnings=[f"warning: {line}" for line in format_messages(findings.warnings)],
-        validation_message=talosctl_note if patched_pools else "",
+        validation_message=validation_message if patched_pools else "",
         skipped_check_messages=_summarize_unchecked(findings.not_checked),
     )
 
@@ -74,9 +74,7 @@ def _exported_pools(site: Site, only: str | None) -> Iterator[PoolPatches]:
         if not cluster.overlay:
             continue
         for pool in (cluster.control_plane, *cluster.workers):
-            if not pool:
-                continue
-            if only is None or only == pool.name:
+            if pool and (only is None or only == pool.name):
                 yield PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
 
 
@@ -128,26 +126,36 @@ def _apply_rules(site: Site, pools: Sequence[PoolPatches], findings: PatchFindin
     with ExitStack() as stack:
         try:
             session = stack.enter_context(talosctl.talosctl_session())
-            talosctl_note = f"Talos patches validated with talosctl {session.version}" if pools else ""
+            validation_message = f"Talos patches validated with talosctl {session.version}" if pools else ""
             capabilities = Capabilities(get_talosctl=lambda: session, may_have_placeholders=True)
         except talosctl.TalosctlUnavailable as reason:
             capabilities = Capabilities(may_have_placeholders=True)
-            talosctl_note = (
+            validation_message = (
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
             )
 
         for patches in pools:
-            waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
-            successor = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
-            for rule, finding in judge(successor):
-                level, text = format_for_offline(rule, finding, waivers)
-                if rule.name == rejected_by_talosctl.__name__:
-                    if capabilities.get_talosctl is None:
-                        continue  # `talosctl_note` says so once for all pools
-                    talosctl_note = ""
-                if level is RuleLevel.NOT_CHECKED:
-                    findings.not_checked.append(finding)
-                else:
-                    findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
-    return talosctl_note
+            has_talosctl_finding = _judge_pool(site, patches, capabilities, findings)
+            if has_talosctl_finding:
+                validation_message = ""
+    return validation_message
+
+
+def _judge_pool(site: Site, patches: PoolPatches, capabilities: Capabilities, findings: PatchFindings) -> bool:
+    """Add what the rules find in one pool to `findings`. Return whether talosctl itself has reported something."""
+    waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
+    next_machine = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
+    has_talosctl_finding = False
+    for rule, finding in judge(next_machine):
+        level, text = format_for_offline(rule, finding, waivers)
+        if rule.name == rejected_by_talosctl.__name__:
+            if capabilities.get_talosctl is None:
+                continue  # a missing talosctl is reported once, and not for each pool
+            has_talosctl_finding = True
+
+        if level is RuleLevel.NOT_CHECKED:
+            findings.not_checked.append(finding)
+        else:
+            findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
+    return has_talosctl_finding

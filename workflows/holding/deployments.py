@@ -29,6 +29,18 @@ class ProviderController:
     """The ServiceAccount that it authenticates as, in the form NAMESPACE/NAME. Empty if that is unknown."""
 
 
+def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
+    """Return the Deployments of the provider that reconcile this namespace."""
+    provider_deployments = []
+    for deployment in deployments:
+        if not find_container(deployment, adapter.image):
+            continue
+        watched_namespace = read_flag(deployment, "namespace", image=adapter.image)
+        if not watched_namespace or watched_namespace == namespace:  # without the flag, it watches all namespaces
+            provider_deployments.append(deployment)
+    return provider_deployments
+
+
 def read_controller(deployment: Object, adapter: Adapter) -> ProviderController:
     """Describe the control-plane provider's controller that runs in this Deployment."""
     # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
@@ -70,7 +82,7 @@ def _find_flag_value(arguments: list[str], name: str, *, switch: bool) -> str | 
     """Return the value of the last `--NAME=VALUE` or `--NAME VALUE`, or None if the flag is absent."""
     spellings = {f"--{name}"}
     if name == "namespace":
-        spellings.add("-n")
+        spellings.add("-n")  # the short form of --namespace
 
     value = None
     padded_arguments = [*arguments, ""]  # so that the last argument has a next one too
@@ -113,22 +125,6 @@ def read_env_var(deployment: Object, container: Object, name: str) -> str:
     return get_str(entry, "value")
 
 
-def format_version(version: tuple[int, ...]) -> str:
-    return ".".join(map(str, version))
-
-
-def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
-    """Return the Deployments of the provider that reconcile this namespace."""
-    provider_deployments = []
-    for deployment in deployments:
-        if not find_container(deployment, adapter.image):
-            continue
-        watched_namespace = read_flag(deployment, "namespace", image=adapter.image)
-        if not watched_namespace or watched_namespace == namespace:  # without the flag, it watches all namespaces
-            provider_deployments.append(deployment)
-    return provider_deployments
-
-
 def read_service_account(deployment: Object) -> str:
     """Return the ServiceAccount of the Deployment's pods as NAMESPACE/NAME."""
     name = get_str(deployment, "spec", "template", "spec", "serviceAccountName") or "default"
@@ -148,3 +144,7 @@ def parse_image_version(reference: str) -> Version | None:
         return None
     major, minor, patch = map(int, tag.groups())
     return major, minor, patch
+
+
+def format_version(version: tuple[int, ...]) -> str:
+    return ".".join(map(str, version))

@@ -1,4 +1,9 @@
-"""The `init` command."""
+"""The `init` command, which creates rollout.yaml.
+
+It normally reads the management cluster. With `--machines` it works offline, and describes one cluster from the flags.
+
+The CLI imports every command at startup, so the modules that are slow to load are imported inside the functions.
+"""
 
 import shlex
 from pathlib import Path
@@ -75,15 +80,15 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
     Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
-    from workflows.init import config_file, found, text
+    from workflows.init import config_file
     from workflows.init.image import validate_pull_secrets
 
     if machines is None:
         if provider is not None:
             raise CommandError(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
-        has_namespace = cluster_namespace != "default"  # the flag was given
+        is_flag_given = cluster_namespace != "default"
         print_warnings(
-            unused_flag_warnings("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=has_namespace)
+            unused_flag_warnings("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=is_flag_given)
         )
     else:
         if install_crd:
@@ -99,16 +104,23 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         with connect_management_cluster(kubeconfig, context, OFFLINE_EXAMPLE) as client:
             config = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
     else:
-        entry = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
-        config = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
+        offline_cluster = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
+        config = config_file.create_offline(draft, offline_cluster, namespace or ARGO_NAMESPACE)
+
+    _print_result(site, config, draft.image)
+
+
+def _print_result(path: Path, config: "CreatedConfig", step_image: "Image") -> None:
+    """Print the notes on the new config file, the clusters that it lists, and what to do next."""
+    from workflows.init import found, text
 
     cluster_notes = merge_notes(found.collect_notes(config.clusters))
-    general_notes = (text.BACKSTOP_NOTE, text.NO_NOTIFY_WARNING, draft.image.placeholder_warning)
+    general_notes = (text.BACKSTOP_NOTE, text.NO_NOTIFY_WARNING, step_image.placeholder_warning)
     for note in (*cluster_notes, *config.argo.notes, *general_notes):
         if note:
             print_message(note)
-    names = ", ".join(entry.name for entry in config.clusters)
-    print_message(f"{site}: {names}. {_next_steps(site, config)}")
+    names = ", ".join(cluster.name for cluster in config.clusters)
+    print_message(f"{path}: {names}. {_next_steps(path, config)}")
 
 
 def _next_steps(path: Path, config: "CreatedConfig") -> str:

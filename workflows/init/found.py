@@ -1,4 +1,8 @@
-"""Discover the Clusters of a management cluster, and describe each as a new config file will list it."""
+"""Discover the Clusters of a management cluster, and describe each as a new config file will list it.
+
+A `live_cluster` is an object from the API server, and the class `Cluster` is its entry in the file.
+A Cluster that cannot be supported still gets an entry, with no machine kinds and with a note that gives the reason.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -84,13 +88,13 @@ def discover_clusters(client: Client, controllers: list[Object], site: Site | No
     strategy edit for an exempt pool.
     """
     reader = _ClusterReader(client, controllers, site)
-    for cluster in reader.list_all(CLUSTER):
-        namespace, name = _namespace_and_name(cluster)
+    for live_cluster in reader.list_all(CLUSTER):
+        namespace, name = _namespace_and_name(live_cluster)
         try:
-            yield reader.read(cluster)
+            yield reader.read(live_cluster)
         except (Malformed, NotServed) as error:
             # One broken Cluster must not keep the others out of the file.
-            yield Cluster(namespace, name, machine_kinds=(), notes=(str(error),))
+            yield _unsupported_cluster(namespace, name, str(error))
 
 
 class _ClusterReader:
@@ -110,19 +114,19 @@ class _ClusterReader:
             self._objects_by_kind[kind] = self._client.list(kind, ALL_NAMESPACES, "", dict)
         return self._objects_by_kind[kind]
 
-    def read(self, cluster: Object) -> Cluster:
+    def read(self, live_cluster: Object) -> Cluster:
         """Return the Cluster's entry for the config file. Raises KubeError."""
-        namespace, name = _namespace_and_name(cluster)
-        workers = self._list_members(MACHINE_DEPLOYMENT, namespace, name)
+        namespace, name = _namespace_and_name(live_cluster)
+        worker_pools = self._list_members(MACHINE_DEPLOYMENT, namespace, name)
         machines = self._list_members(MACHINE, namespace, name)
-        adapter, control_plane = self._find_control_plane(cluster)
-        if reason := advice.explain_omission(cluster, adapter, control_plane, workers):
-            return Cluster(namespace, name, machine_kinds=(), notes=(reason,))
+        adapter, control_plane = self._find_control_plane(live_cluster)
+        if reason := advice.explain_omission(live_cluster, adapter, control_plane, worker_pools):
+            return _unsupported_cluster(namespace, name, reason)
 
         exempt = self._exemptions.get((namespace, name), Exempt())
-        templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in workers]
+        templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in worker_pools]
         if adapter is None:  # the control plane is unsupported, so runs supervise only the workers
-            return self._describe_workers_only(cluster, workers, templates, exempt)
+            return self._describe_workers_only(live_cluster, worker_pools, templates, exempt)
 
         # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
@@ -131,8 +135,8 @@ class _ClusterReader:
             adapter, control_plane, machines, provider_deployments, self._can_gate
         )
         if not exempt.control_plane:
-            notes += suggest_strategy_edits(cluster, control_plane, adapter, enforce=enforce)
-        notes += _worker_strategy_notes(cluster, workers, exempt, enforce=enforce)
+            notes += suggest_strategy_edits(live_cluster, control_plane, adapter, enforce=enforce)
+        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=enforce)
         if enforce and not self._reboots_hosts:
             notes += note_hosts_without_bmc(self._client, machines)
 
@@ -148,11 +152,11 @@ class _ClusterReader:
         )
 
     def _describe_workers_only(
-        self, cluster: Object, workers: list[Object], templates: list[Reference], exempt: Exempt
+        self, live_cluster: Object, worker_pools: list[Object], templates: list[Reference], exempt: Exempt
     ) -> Cluster:
-        namespace, name = _namespace_and_name(cluster)
-        notes = list(advice.workers_only_notes(cluster, enforce=self._can_gate))
-        notes += _worker_strategy_notes(cluster, workers, exempt, enforce=self._can_gate)
+        namespace, name = _namespace_and_name(live_cluster)
+        notes = list(advice.workers_only_notes(live_cluster, enforce=self._can_gate))
+        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=self._can_gate)
         kinds = self._machine_kinds(templates)
         return Cluster(
             namespace, name, kinds, is_enforced=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
@@ -167,12 +171,12 @@ class _ClusterReader:
             and get_str(member, "metadata", "namespace") == namespace
         ]
 
-    def _find_control_plane(self, cluster: Object) -> tuple[Adapter | None, Object]:
+    def _find_control_plane(self, live_cluster: Object) -> tuple[Adapter | None, Object]:
         """Return the adapter for the Cluster's control plane, and that object.
 
         The adapter is None for an unsupported kind, and the object is empty if it does not exist.
         """
-        reference = parse_reference(cluster, "spec", "controlPlaneRef")
+        reference = parse_reference(live_cluster, "spec", "controlPlaneRef")
         adapters = registry.adapters_for_kind(reference.kind)
         if not adapters:
             return None, {}
@@ -182,7 +186,7 @@ class _ClusterReader:
 
         # Several providers can share a kind's name. Use the first whose API the management cluster serves.
         adapter, control_planes = request_first_served(adapters, list_control_planes)
-        namespace = get_str(cluster, "metadata", "namespace")
+        namespace = get_str(live_cluster, "metadata", "namespace")
         for control_plane in control_planes:
             if _namespace_and_name(control_plane) == (namespace, reference.name):
                 return adapter, control_plane
@@ -194,10 +198,16 @@ class _ClusterReader:
         return tuple(self._client.discovered(group, kind) for group, kind in dict.fromkeys(kinds))
 
 
-def _worker_strategy_notes(cluster: Object, workers: list[Object], exempt: Exempt, *, enforce: bool) -> Iterator[str]:
-    for pool in workers:
+def _unsupported_cluster(namespace: str, name: str, reason: str) -> Cluster:
+    return Cluster(namespace, name, machine_kinds=(), notes=(reason,))
+
+
+def _worker_strategy_notes(
+    live_cluster: Object, worker_pools: list[Object], exempt: Exempt, *, enforce: bool
+) -> Iterator[str]:
+    for pool in worker_pools:
         if get_str(pool, "metadata", "name") not in exempt.machine_deployments:
-            yield from suggest_strategy_edits(cluster, pool, enforce=enforce)
+            yield from suggest_strategy_edits(live_cluster, pool, enforce=enforce)
 
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:

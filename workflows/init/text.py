@@ -22,37 +22,37 @@ CONFIG_TEMPLATE = """\
 
 argo:
   namespace: {namespace:<15} # of the WorkflowTemplate and its runs
-  {instance:<26} # of the workflow controller, if it has one: docs/compatibility.md#argo-workflows
+  {instance_line:<26} # of the workflow controller, if it has one: docs/compatibility.md#argo-workflows
 
 image:                       # the step image, which the pods of a run use: docs/install.md
   name: {image.name}
   tag: "{image.tag}"
-  {digest}
-{pull_secrets}
+  {digest_line}
+{pull_secrets_section}
 enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
 protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
 tryHooks: true               # prove that every hook can start before the first machine goes: docs/hooks.md
-{sync_period:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
+{sync_period_line:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist
   localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
   allVolumes: true           # `storage` or `volumes` accounts for every bound volume: docs/storage.md
   workloads: true            # what worked on a replaced Node works again before the next one goes; needs `connect`
-{hosts}\
-{talosctl}\
+{hosts_line}\
+{talosctl_line}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image
   # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
 bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too
 {clusters}
-{reboots}\
+{reboots_section}\
 remediation:
   enabled: false             # true: reboot, then delete a stuck machine, within maxRemediations
 
 events:
-  enabled: {events:<17} # start a run when a control plane changes; needs Argo Events
-  eventBus: {bus:<16} # a name in argo.namespace, or a name and a namespace
+  enabled: {events_enabled:<17} # start a run when a control plane changes; needs Argo Events
+  eventBus: {event_bus:<16} # a name in argo.namespace, or a name and a namespace
 
 backstop: continue           # start missed runs, and continue interrupted ones: docs/install.md#unattended-operation
 # backstopPing: capi-rollout-ping  # a Secret whose `url` is requested every ten minutes while all is well
@@ -111,21 +111,21 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
         sync_period_line = f"syncPeriod: {format_duration(sync_period)}"
 
     return CONFIG_TEMPLATE.format(
-        pull_secrets=_render_pull_secrets(pull_secrets),
-        reboots=REBOOTS_SECTION if uses_sidero else "",
+        pull_secrets_section=_render_pull_secrets(pull_secrets),
+        reboots_section=REBOOTS_SECTION if uses_sidero else "",
         schema=SCHEMA_FILE,
-        hosts=HOSTS_LINE if has_host_inventory else "",
+        hosts_line=HOSTS_LINE if has_host_inventory else "",
         namespace=json.dumps(argo.namespace),
-        instance=instance_line,
+        instance_line=instance_line,
         image=image,
-        digest=digest_line,
+        digest_line=digest_line,
         protect="strict" if is_any_enforced else "false",
-        sync_period=sync_period_line,
-        talosctl=_render_talosctl(clusters),
+        sync_period_line=sync_period_line,
+        talosctl_line=_render_talosctl(clusters),
         bundle=json.dumps(bundle),
         clusters="".join(map(_render_cluster, clusters)),
-        events=json.dumps(argo.event_bus is not None),
-        bus=_render_bus(argo.event_bus or EventBus()),
+        events_enabled=json.dumps(argo.event_bus is not None),
+        event_bus=_render_bus(argo.event_bus or EventBus()),
     )
 
 

@@ -1,4 +1,8 @@
-"""The config file of an installation: the one that exists, or the one that `init` would write."""
+"""The config file of an installation: the one that exists, or the one that `init` would write.
+
+`prepare_new` and `load_existing` both return a `PreparedConfig`, and neither changes the user's files or the cluster.
+Their argument `controllers` lists the Deployments of the management cluster.
+"""
 
 import json
 from collections.abc import Iterator
@@ -78,9 +82,9 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
 
     # Nothing may be written into the user's folder before they have agreed.
     with TemporaryDirectory() as folder:
-        draft = Path(folder, flags.config_path.name)
-        draft.write_text(content, encoding="utf-8")
-        site = load_site(draft, for_export=True)
+        draft_path = Path(folder, flags.config_path.name)
+        draft_path.write_text(content, encoding="utf-8")
+        site = load_site(draft_path, for_export=True)
 
     write = partial(config_file.write_config, flags.config_path, content)
     facts = collect_stored_objects(client, site)
@@ -107,7 +111,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
 
 
 def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
-    """Yield how the file conflicts with the flags or this release, as sentences that lack the file's name."""
+    """Yield how the file conflicts with the flags or this release, as the text that follows its path in an error."""
     released_image = image.read_released_image()
     if flags.image and flags.image.reference != site.image.reference:
         yield f"has the image {site.image.reference}. Next: omit --image, or set {_format_image_key(flags.image)}"

@@ -33,7 +33,7 @@ ClusterKey = tuple[str, str]
 def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[ObjectReference]:
     """Return the policies or the bindings of this installation. Their names are PURPOSE.NAMESPACE[.CLUSTER].
 
-    They are listed, and not taken from the config file, because an earlier config file may have had more.
+    They are read from the API server, because an earlier config file may have installed more than the current one.
     """
     namespace_by_object = {}
     for reference in objects.list_by_label(client, kind, ALL_NAMESPACES, PART_OF_SELECTOR):
@@ -43,9 +43,9 @@ def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[Objec
 
     # A namespace that the config file omits still belongs to this installation if our runs have access to it.
     namespaces = set(site.namespaces)
-    for unlisted in set(namespace_by_object.values()) - namespaces:
-        if _find_run_namespace(client, unlisted) == site.argo.namespace:
-            namespaces.add(unlisted)
+    for unlisted_namespace in set(namespace_by_object.values()) - namespaces:
+        if _find_run_namespace(client, unlisted_namespace) == site.argo.namespace:
+            namespaces.add(unlisted_namespace)
     return [reference for reference, namespace in namespace_by_object.items() if namespace in namespaces]
 
 
@@ -87,12 +87,12 @@ def cluster_exists(client: Client, namespace: str, name: str) -> bool:
 
 
 def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> None:
-    """Raise `CommandError` if machines of the cluster could go once its gate is gone."""
+    """Raise `CommandError` if machines of the cluster could be removed as soon as its gate is deleted."""
     situation = create_reader(client, cluster_target(site, cluster)).poll()
-    if reasons := describe_pending_changes(situation.poll.snapshot):
+    if pending_changes := describe_pending_changes(situation.poll.snapshot):
         cause = f"{cluster.namespace}/{cluster.name} is not at rest, and without the gate its machines could go at once"
         advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
-        lines = "\n  ".join([f"{cause}:", *reasons])
+        lines = "\n  ".join([f"{cause}:", *pending_changes])
         raise CommandError(Exit.REFUSED, f"{lines}\nNext: {advice}")
 
 
@@ -119,6 +119,7 @@ def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Clu
     """Raise `CommandError` if the config file would by mistake release a control plane that has a pending change.
 
     For example, with a wrong `controlPlaneServiceAccount` the policy would no longer match the provider's requests.
+    Such a mismatch is called a gap. If the installed gate has it already, applying the file releases nothing new.
     """
     try:
         gap = find_control_plane_gap(facts, cluster, applied=False)
@@ -131,9 +132,9 @@ def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Clu
     is_ungated_already = any(existing.pool.scope is gap.pool.scope for existing in situation.gate_gaps)
     if is_ungated_already:
         return
-    if reasons := describe_pending_changes(situation.poll.snapshot):
+    if pending_changes := describe_pending_changes(situation.poll.snapshot):
         cause = f"with this config file, {gap}. {cluster.namespace}/{cluster.name} is not at rest"
-        lines = "\n  ".join([f"{cause}, so its machines could go at once:", *reasons])
+        lines = "\n  ".join([f"{cause}, so its machines could go at once:", *pending_changes])
         raise CommandError(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix_message}")
 
 

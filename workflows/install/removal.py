@@ -48,16 +48,18 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
     _require_idle(client, site)
 
     steps = []
-    if backstop := _list_backstop_objects(client, site):
+    if backstop_objects := _list_backstop_objects(client, site):
         stop = partial(_stop_backstop, client, site)
-        steps.append(InstallStep("Stop the backstop", stop, _describe_deletions(backstop)))
+        steps.append(InstallStep("Stop the backstop", stop, _describe_deletions(backstop_objects)))
 
     permits, foreign_permits = _partition_permits(client, site)
-    if gate := _list_gate_objects(client, site, permits):
-        remove = partial(_remove_gate, client, site, gate)
-        steps.append(InstallStep("Remove the gate", remove, _describe_deletions(gate), warnings=GATE_REMOVAL_WARNINGS))
+    if gate_objects := _list_gate_objects(client, site, permits):
+        remove = partial(_remove_gate, client, site, gate_objects)
+        steps.append(
+            InstallStep("Remove the gate", remove, _describe_deletions(gate_objects), warnings=GATE_REMOVAL_WARNINGS)
+        )
 
-    other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop]
+    other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop_objects]
     if other_objects:
         title = "Delete the orchestrator's other objects, with the records of its runs"
         delete = partial(_delete_other_objects, client, site)
@@ -77,12 +79,13 @@ def _plan_disconnection(
 ) -> InstallStep:
     """Return the step that removes the runs' access to a workload cluster.
 
-    With `store_only`, the step changes only what is stored on the management cluster.
+    That access consists of ServiceAccounts in the workload cluster, and their credentials on the management cluster.
+    Without a route, or without such accounts, only the stored credentials are removed (`store_only`).
     """
-    has_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
+    has_workload_accounts = site.enforces(cluster) and gates.cluster_exists(client, cluster.namespace, cluster.name)
     if route is None:
         return access.disconnect_step(client, site, cluster, access.WorkloadRoute(), store_only=True)
-    return access.disconnect_step(client, site, cluster, route, store_only=not has_accounts)
+    return access.disconnect_step(client, site, cluster, route, store_only=not has_workload_accounts)
 
 
 def _require_idle(client: Client, site: Site) -> None:
@@ -142,9 +145,9 @@ def _list_gate_objects(client: Client, site: Site, permits: list[ObjectReference
     return [*bindings, *policies, *permits]
 
 
-def _remove_gate(client: Client, site: Site, gate: list[ObjectReference]) -> None:
+def _remove_gate(client: Client, site: Site, gate_objects: list[ObjectReference]) -> None:
     _require_idle(client, site)  # a commit may have arrived while the operator was reading
-    _delete_all(client, gate)
+    _delete_all(client, gate_objects)
 
 
 def _delete_other_objects(client: Client, site: Site) -> None:

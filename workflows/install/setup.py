@@ -75,10 +75,10 @@ def plan_install(
 
     controllers = management.list_deployments(client)
     if flags.config_path.exists():
-        config_file = config.load_existing(client, controllers, flags)
+        prepared_config = config.load_existing(client, controllers, flags)
     else:
-        config_file = config.prepare_new(client, controllers, flags)
-    site = config_file.site
+        prepared_config = config.prepare_new(client, controllers, flags)
+    site = prepared_config.site
     root = flags.config_path.parent
 
     export_steps, export_notes = export.export_steps(site, flags.config_path, applies=flags.applies_manifests)
@@ -86,8 +86,8 @@ def plan_install(
     facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
-    steps = [*config_file.steps, *export_steps]
-    notes = [*config_file.notes, *export_notes, *warnings]
+    steps = [*prepared_config.steps, *export_steps]
+    notes = [*prepared_config.notes, *export_notes, *warnings]
     # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
     if route:
         route.require_one_cluster(site)
@@ -133,7 +133,7 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
     if flags.applies_manifests and not manifests.may_create_a_namespace(flags.config_path.parent):
         required_namespaces = expected_namespaces(site)
     elif connects and site.enforced:
-        required_namespaces = [site.argo.namespace]
+        required_namespaces = [site.argo.namespace]  # connecting stores the credentials there
     else:
         return
     for name in required_namespaces:
@@ -143,19 +143,19 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
 
 
 def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:
-    """Refuse a controller that is too old. Return a note for whatever else `doctor` can find beforehand."""
+    """Refuse a controller that is too old. Return warnings for the other unmet prerequisites."""
     site = facts.site
-    unmet = prerequisites.find_unmet_prerequisites(facts)
-    if unmet.is_unsupported:
-        steps = prerequisites.format_upgrade_steps(site, unmet.upgrade_messages, "Repeat this command.")
+    unmet_prerequisites = prerequisites.find_unmet_prerequisites(facts)
+    if unmet_prerequisites.is_unsupported:
+        steps = prerequisites.format_upgrade_steps(site, unmet_prerequisites.upgrade_messages, "Repeat this command.")
         cause = "the management cluster's controllers are too old"
         raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next, {steps}")
 
-    if not unmet.upgrade_messages:
-        return list(unmet.warnings)
+    if not unmet_prerequisites.upgrade_messages:
+        return list(unmet_prerequisites.warnings)
     last_step = f"Enable `enforce` in {path}, and repeat this command."
-    steps = prerequisites.format_upgrade_steps(site, unmet.upgrade_messages, last_step)
-    return [*unmet.warnings, f"To gate the clusters, {steps}"]
+    steps = prerequisites.format_upgrade_steps(site, unmet_prerequisites.upgrade_messages, last_step)
+    return [*unmet_prerequisites.warnings, f"To gate the clusters, {steps}"]
 
 
 def _check_existing_template(client: Client, site: Site, path: Path) -> list[str]:
@@ -209,7 +209,7 @@ def check_installation(
 def select_rows_to_show(
     results: list[tuple[DoctorCheck, ResultRow]], notes: Sequence[Note]
 ) -> list[tuple[DoctorCheck, ResultRow]]:
-    """Return the failures, and the warnings that were not among the notes before the installation."""
+    """Return the failures, and the warnings that the operator has not already seen in the plan's `notes`."""
     rows = []
     for doctor_check, row in merge_across_clusters(results):
         if row.severity is Severity.GOOD:

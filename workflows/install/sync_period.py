@@ -111,10 +111,10 @@ def with_short_period(holder: Object, image: str) -> Object:
     """Return a copy of the Deployment or provider object with the recommended period."""
     updated = deepcopy(holder)
     annotations = updated["metadata"].setdefault("annotations", {})
-    if container := find_container(updated, image):
+    if container := find_container(updated, image):  # a Deployment
         container["args"] = [*container.get("args", []), SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
         annotations[PREVIOUS_PERIOD_ANNOTATION] = NO_PREVIOUS_PERIOD
-    else:
+    else:  # a provider object
         manager = get_dict(updated, "spec", "manager")  # the Operator's chart can omit a provider's whole spec
         annotations[PREVIOUS_PERIOD_ANNOTATION] = _period_to_restore(manager, annotations)
         updated["spec"] = {**get_dict(updated, "spec"), "manager": _shortened_manager(manager)}
@@ -123,7 +123,7 @@ def with_short_period(holder: Object, image: str) -> Object:
 
 def _period_to_restore(manager: Object, annotations: Object) -> object:
     """Return the period that an earlier `install` has recorded, or else the provider's current one."""
-    if period := _period_argument(manager):
+    if period := _period_in_additional_args(manager):
         return annotations.get(PREVIOUS_PERIOD_ANNOTATION) or period
     return annotations.get(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", NO_PREVIOUS_PERIOD))
 
@@ -134,8 +134,8 @@ def _shortened_manager(manager: Object) -> Object:
     The forms are `{syncPeriod: 1m}` and `{additionalArgs: {--sync-period: 1m}}`. The Operator stops reconciling a
     provider that has both.
     """
-    if _period_argument(manager):
-        return _with_period_argument(_without_period_field(manager), RECOMMENDED_PERIOD)
+    if _period_in_additional_args(manager):
+        return _with_period_in_additional_args(_without_period_field(manager), RECOMMENDED_PERIOD)
     return {**manager, "syncPeriod": RECOMMENDED_PERIOD}
 
 
@@ -143,29 +143,30 @@ def with_previous_period(holder: Object, image: str) -> Object:
     """Undo `with_short_period`. A period that somebody has set since then stays."""
     updated = deepcopy(holder)
     annotations = updated["metadata"].get("annotations", {})
-    previous = annotations.pop(PREVIOUS_PERIOD_ANNOTATION, NO_PREVIOUS_PERIOD)
+    previous_period = annotations.pop(PREVIOUS_PERIOD_ANNOTATION, NO_PREVIOUS_PERIOD)
     manager = updated.get("spec", {}).get("manager", {})
-    if container := find_container(updated, image):
+    if container := find_container(updated, image):  # a Deployment
         container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
-    elif manager:
-        updated["spec"]["manager"] = _restored_manager(manager, previous)
+    elif manager:  # a provider object
+        updated["spec"]["manager"] = _restored_manager(manager, previous_period)
     return updated
 
 
-def _restored_manager(manager: Object, previous: str) -> Object:
+def _restored_manager(manager: Object, previous_period: str) -> Object:
+    """Return a provider's `spec.manager` with the previous period, if it still has the one that `install` set."""
     if manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
         other_fields = _without_period_field(manager)
-        return {**other_fields, "syncPeriod": previous} if previous else other_fields
-    if previous and _period_argument(manager) == RECOMMENDED_PERIOD:
-        return _with_period_argument(manager, previous)
+        return {**other_fields, "syncPeriod": previous_period} if previous_period else other_fields
+    if previous_period and _period_in_additional_args(manager) == RECOMMENDED_PERIOD:
+        return _with_period_in_additional_args(manager, previous_period)
     return manager
 
 
-def _period_argument(manager: Object) -> str:
+def _period_in_additional_args(manager: Object) -> str:
     return get_str(manager, "additionalArgs", SYNC_PERIOD_FLAG)
 
 
-def _with_period_argument(manager: Object, period: str) -> Object:
+def _with_period_in_additional_args(manager: Object, period: str) -> Object:
     return {**manager, "additionalArgs": {**manager["additionalArgs"], SYNC_PERIOD_FLAG: period}}
 
 

@@ -1,6 +1,7 @@
 """Checks that each cluster's control-plane provider is the configured one, and that talosctl suits the providers.
 
-`provider_gaps` checks whether the gate can hold that provider.
+An `Adapter` describes one supported kind of control plane. A cluster with any other kind must be configured with
+`OTHER_PROVIDER`, and only its workers are rolled out.
 """
 
 from collections.abc import Iterator
@@ -51,21 +52,21 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
     adapter = find_live_adapter(facts, cluster)
-    provider = adapter.provider if adapter else registry.OTHER_PROVIDER
-    fix = f"set controlPlaneProvider: {provider} {EXPORT_HINT}"
+    live_provider = adapter.provider if adapter else registry.OTHER_PROVIDER
+    fix = f"set controlPlaneProvider: {live_provider} {EXPORT_HINT}"
 
     if adapter is None:
         problem = registry.unsupported_kind_message(kind) if kind else "no control plane"
-        if provider != configured:
+        if live_provider != configured:
             return failure_row(f"Cluster {cluster_name}: {problem}, but controlPlaneProvider is {configured}", fix)
         submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
         return warning_row(f"{cluster_name}: {problem}; only its workers are rolled out", submit)
 
-    if provider != configured:
+    if live_provider != configured:
         return failure_row(f"Cluster {cluster_name}: {kind} {name}, but controlPlaneProvider is {configured}", fix)
 
     control_planes = facts.list_objects(adapter.kind, cluster.namespace)
-    matches = [pool for pool in control_planes if get_str(pool, "metadata", "name") == name]
+    matches = [candidate for candidate in control_planes if get_str(candidate, "metadata", "name") == name]
     if not matches:
         return failure_row(f"Cluster {cluster_name} has no {kind} {name}")
     # Some kinds of control plane name their Cluster in a label. The others use an owner reference.
@@ -85,6 +86,7 @@ def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
     adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
     if not adapters:
         return None
+    # Several providers can share a kind's name. Use the first whose API the management cluster serves.
     return request_first_served(adapters, require_served)
 
 
@@ -111,9 +113,12 @@ def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
             versions.append(version)
 
     talosctl_version = parse_minor_version(tag)
-    if not versions or talosctl_version is None:
-        subject = f"talosctl {tag}" if versions else "the bootstrap provider's image"
-        return warning_row(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
+    if not versions:
+        message = "the Talos version of the bootstrap provider's image is unknown, so they are not compared"
+        return warning_row(message, _LIST_DEPLOYMENTS)
+    if talosctl_version is None:
+        message = f"the Talos version of talosctl {tag} is unknown, so they are not compared"
+        return warning_row(message, _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
     provider_release = releases.format_minor_version(oldest)
