@@ -11,9 +11,9 @@ nodes. A run that would wait forever is ended by the watchdog, and counts as *he
       _wait                     spends the suspension, after which the preflight and _supervise run again
     _run_after_rollout_hooks
 
-A suspension lasts until a maintenance window opens or a person approves. `SimulatedEnvironment` plays that person,
-the hooks and the sources of the checks. The base class runs the rounds, and has `_add_node` and `_end_node`. This
-class overrides its `publish`, `_order_hooks` and `_run_hook`.
+A suspension lasts until a maintenance window opens or a person approves. The `surroundings` play that person,
+the hooks and the sources of the checks. The base class adds and ends nodes, and runs the *rounds*: the groups of steps
+that each show one machine's replacement and call its hooks.
 """
 
 import math
@@ -71,7 +71,7 @@ class _SharedNodes(dict[str, Object]):
 class SimulatedWorkflow(SimulatedRounds):
     """One run, with Argo's part in it: the order of the steps, and a node for each."""
 
-    latency = 1.0
+    latency = 1.0  # simulated seconds, such as for one attempt of a hook
 
     def __init__(self, surroundings: SimulatedEnvironment, parameters: Parameters) -> None:
         self.cluster = surroundings.world
@@ -92,9 +92,9 @@ class SimulatedWorkflow(SimulatedRounds):
         """Run the steps and the `afterRollout` hooks. The result of a held run has the reasons as its causes."""
         try:
             result = self._run_steps()
-        except RunHeld as hold:
+        except RunHeld as held:
             self.is_held = self.stopped = True
-            return Result.failed(Exit.CLI_TIMEOUT, *hold.args, label="held")
+            return Result.failed(Exit.CLI_TIMEOUT, *held.args, label="held")
         return self._run_after_rollout_hooks(result) if self.parameters.hooks else result
 
     def run_exit_handler(self) -> None:
@@ -166,6 +166,7 @@ class SimulatedWorkflow(SimulatedRounds):
         self._journal = TranscriptJournal(self._journal.run_started_at, self.log_lines, step_name)
         checks = start_check_monitor(self._surroundings, self.parameters, pod)
         workloads = start_workload_monitor(self._surroundings, self.parameters, pod)
+        # The simulated cluster serves as both the API client and the clock.
         environment = Environment(
             self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
         )
@@ -198,7 +199,8 @@ class SimulatedWorkflow(SimulatedRounds):
         return result
 
     def _wait_for_window(self, group: Object, wait: Wait, resume_in: timedelta | None) -> Result | None:
-        opens_at = self._second_after(resume_in)
+        """Let time pass until the maintenance window opens. The result is that of `_wait`."""
+        opens_at = self._end_second_of_wait(resume_in)
         self._skip_while_healthy(wait, opens_at)
         if self._has_machine_down():
             return self._run_wait_step_until(group, opens_at)
@@ -206,14 +208,15 @@ class SimulatedWorkflow(SimulatedRounds):
         return None
 
     def _wait_for_approval(self, group: Object, wait: Wait) -> Result | None:
-        approved_at = self._second_after(self._surroundings.approval_delay)
+        """Let time pass until the simulated person approves. The result is that of `_wait`."""
+        approved_at = self._end_second_of_wait(self._surroundings.approval_delay)
         approval = self._request_approval(group, wait, approved_at)
         self._skip_while_healthy(wait, approved_at)
         result = self._run_wait_step_until(group, approved_at) if self._has_machine_down() else None
         self._end_node(approval, ok=True)  # a node that the `wait` step has released does not count as approved
         return result
 
-    def _second_after(self, duration: timedelta | None) -> float:
+    def _end_second_of_wait(self, duration: timedelta | None) -> float:
         """Return the simulated second at which a wait ends, or infinity if it has no duration."""
         return math.inf if duration is None else self.cluster.engine.elapsed_seconds + duration.total_seconds()
 
@@ -257,8 +260,8 @@ class SimulatedWorkflow(SimulatedRounds):
         self._skip_to(ends_at)
         try:
             return self._run_wait_step(group)
-        except RunHeld as hold:
-            if any(finding.rule == "window" for finding in hold.args):
+        except RunHeld as held:
+            if any(finding.rule == "window" for finding in held.args):
                 return None  # the window has passed unused, and the supervising step finds the next one
             raise
 
@@ -297,7 +300,10 @@ class SimulatedWorkflow(SimulatedRounds):
     def _run_hook(
         self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
     ) -> Process[str | None]:
-        """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails."""
+        """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails.
+
+        Each yielded number is a pause in simulated seconds, by which the caller advances the clock.
+        """
         for retry in range(self._surroundings.hook_retry_limit(phase, name) + 1):
             if retry > 0:
                 yield min(_FIRST_BACKOFF_SECONDS * 2 ** (retry - 1), _MAX_BACKOFF_SECONDS)
@@ -317,4 +323,5 @@ class SimulatedWorkflow(SimulatedRounds):
 
 
 def _may_continue(result: Result) -> bool:
+    """Return whether a step has succeeded and, if it decides about the rollout, has decided to roll."""
     return result.exit == Exit.DONE and result.decision in (None, Decision.ROLL)

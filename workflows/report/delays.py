@@ -1,6 +1,7 @@
-"""Find the waits that cost a run time: the periods in which no machine was being replaced.
+"""Find a run's delays: the periods in which no machine was being replaced.
 
-A hold during a replacement costs nothing, because the next machine could not have gone anyway.
+A *hold* is a rule that keeps the next machine from being removed. During a replacement it costs no time, because the
+next machine could not have been removed anyway.
 
 So the replacements and the time in the queue are subtracted from the run's duration. Each remaining period is split by
 the hook that was running or the rule that the run had last reported, and the short parts are dropped.
@@ -23,17 +24,17 @@ from guards.shared.text import split_clauses
 from workflows.report.record import Delay, Slot
 
 MIN_DELAY = timedelta(minutes=1)
-"""A shorter wait is the ordinary overhead of polls and pods."""
+"""A shorter delay is the ordinary overhead of polls and pods."""
 MIN_FINAL_DELAY = timedelta(minutes=2)
-"""The threshold for a run's last wait. It is higher, because that wait includes the final stability period."""
+"""The threshold for a run's last delay. It is higher, because that delay includes the final stability period."""
 PROGRESS_RULES = ("next", "permit")
 """The rules that announce that nothing holds the next machine any more."""
 TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
-"""The rules by which a machine waits for its turn. They accompany every other wait, so they explain the least."""
+"""The rules by which a machine waits for its turn. They accompany every other delay, so they explain the least."""
 UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
 """The rules that report a permit which Cluster API has not used yet."""
 HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
-"""The rules that name a specific cause for a wait. G4 reports an unreliable view of the cluster."""
+"""The rules that name a specific cause for a delay. G4 reports an unreliable view of the cluster."""
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
 Period = tuple[datetime, datetime]
@@ -50,32 +51,32 @@ class _Reason(NamedTuple):
 def find_delays(
     events: Sequence[Event], slots: Iterable[Slot], run: Period, *, queued: Sequence[Delay], hooks: Sequence[Delay]
 ) -> tuple[Delay, ...]:
-    """Return the waits that exceed the ordinary overhead, oldest first.
+    """Return the delays that exceed the ordinary overhead, oldest first.
 
     `queued` and `hooks` are the periods in which the run waited for the fleet's semaphore, and in which hooks ran.
     """
     began, ended = run
     reasons = _reason_timeline(events)
-    covered_periods = list(_replacement_periods(slots))
-    covered_periods += [(delay.since, delay.until) for delay in queued]
+    accounted_periods = list(_replacement_periods(slots))
+    accounted_periods += [(delay.since, delay.until) for delay in queued]
 
-    waits = list(queued)
-    for since, until in _uncovered_periods(covered_periods, began, ended):
-        waits += _split_by_rule(since, until, reasons, hooks)
+    delays = list(queued)
+    for since, until in _uncovered_periods(accounted_periods, began, ended):
+        delays += _split_by_rule(since, until, reasons, hooks)
 
-    costly = []
-    for wait in waits:
-        threshold = MIN_FINAL_DELAY if wait.until == ended else MIN_DELAY
-        if wait.duration >= threshold:
-            costly.append(wait)
-    return tuple(sorted(costly, key=lambda wait: wait.since))
+    long_delays = []
+    for delay in delays:
+        threshold = MIN_FINAL_DELAY if delay.until == ended else MIN_DELAY
+        if delay.duration >= threshold:
+            long_delays.append(delay)
+    return tuple(sorted(long_delays, key=lambda delay: delay.since))
 
 
 def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
     """Yield the periods in which a machine was being replaced or updated in place."""
     for slot in slots:
         # A machine that was DOWN and came back may have been updated in place, so its downtime counts as progress.
-        # If it stayed down, its downtime does not count, or the waits that it caused would vanish from the report.
+        # If it stayed down, its downtime does not count, or the delays that it caused would vanish from the report.
         came_back = slot.is_ready and slot.original_machine == slot.latest_machine
         for span in slot.unavailable_spans:
             if came_back or span.state is not MachineState.DOWN:
@@ -101,14 +102,15 @@ class _ReasonTracker:
 
     def __init__(self) -> None:
         self._holds: list[FindingReported] = []
-        self._fallback = UNEXPLAINED
+        self._finding_without_hold = UNEXPLAINED
 
     @property
     def current_finding(self) -> Finding:
         """The hold that began last. Without a hold, the latest finding of a progress rule or a turn rule."""
-        return self._holds[-1].finding if self._holds else self._fallback
+        return self._holds[-1].finding if self._holds else self._finding_without_hold
 
     def apply_replacement(self, event: ReplacementChanged) -> None:
+        """End all holds when a replacement begins, and the soak time when one is complete."""
         if event.open:
             self._holds = []
         else:
@@ -119,12 +121,12 @@ class _ReasonTracker:
         if rule in PROGRESS_RULES:
             # Only the holds of the same poll still apply.
             self._holds = [hold for hold in self._holds if hold.at == event.at]
-            self._fallback = event.finding
+            self._finding_without_hold = event.finding
         elif rule in TURN_RULES:
             # The workers report `order` for as long as the control plane rolls out. That must not replace the reason
             # for which the control plane itself is waiting.
-            if rule != "order" or self._fallback is UNEXPLAINED:
-                self._fallback = event.finding
+            if rule != "order" or self._finding_without_hold is UNEXPLAINED:
+                self._finding_without_hold = event.finding
         elif isinstance(event, FindingReported) and event.rule in HOLD_RULES:
             self._holds.append(event)
 
@@ -161,16 +163,20 @@ def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason],
             part = Delay(since=start, until=end, rule=str(finding.rule), what=_first_clause(finding))
 
         is_new_hook = running_hook is not None and running_hook.since == start
-        if parts and (joined := _join_if_same_wait(parts[-1], part, is_new_hook=is_new_hook)):
+        if parts and (joined := _join_if_same_cause(parts[-1], part, is_new_hook=is_new_hook)):
             parts[-1] = joined
         else:
             parts.append(part)
     return parts
 
 
-def _join_if_same_wait(first: Delay, second: Delay, *, is_new_hook: bool) -> Delay | None:
+def _join_if_same_cause(first: Delay, second: Delay, *, is_new_hook: bool) -> Delay | None:
+    """Return two consecutive delays as one, or None if their causes differ.
+
+    All hooks share one rule, so `is_new_hook` tells that `second` belongs to another group of hooks.
+    """
     if first.rule in PROGRESS_RULES and second.rule in UNUSED_PERMIT_RULES:
-        # A run reports an unused permit only after a while. The wait began with the permit.
+        # A run reports an unused permit only after a while. The delay began with the permit.
         return Delay(since=first.since, until=second.until, rule=second.rule, what=second.what)
     if first.rule == second.rule and not is_new_hook:
         return Delay(since=first.since, until=second.until, rule=second.rule, what=first.what)

@@ -1,5 +1,8 @@
 """Draw the report's timeline: a lane for each replica, and one for each kind of wait that cost time.
 
+A `Slot` is the history of one replica: a machine and its successors. Each of its spans, a period in one state, is drawn
+as a bar. A `DelayGroup` has the waits that one rule caused, which are also drawn as bars.
+
 Positions are percentages of the run, so that the picture fits a page of any width without shrinking its text.
 """
 
@@ -63,31 +66,31 @@ class _Axis:
         return ceil(minimum / MINUTES_PER_DAY) * MINUTES_PER_DAY
 
 
-def render_timeline(report: Report, slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
+def render_timeline(report: Report, slots: Sequence[Slot], delay_groups: Sequence[DelayGroup]) -> str:
     """Return the timeline as one `figure` element, whose colours and layout come from the page's stylesheet."""
     axis = _Axis(report.began_at, report.ended_at)
-    labels = "".join(f'<time style="left:{x}%">{label}</time>' for x, label in axis.ticks())
+    labels = "".join(f'<time style="left:{percent}%">{label}</time>' for percent, label in axis.ticks())
     parts = [f'<div class="lane"><span></span><div class="track">{labels}</div><span></span></div>']
 
     for scope, slots_in_scope in groupby(slots, key=lambda slot: slot.scope):
         parts.append(f'<div class="group">{escape(scope)}</div>')
         for slot in slots_in_scope:
-            bars = [_span_bar(axis, span) for span in slot.spans]
+            bars = [_render_span_bar(axis, span) for span in slot.spans]
             problem = _describe_problem(report, slot)
             parts.append(_render_lane(axis, _lane_label(slot), bars, duration=slot.downtime, problem=problem))
 
-    if waits:
+    if delay_groups:
         parts.append('<div class="group">waits</div>')
-    for wait in waits:
-        bars = [_render_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in wait.delays]
-        first_delay = wait.delays[0]
+    for group in delay_groups:
+        bars = [_render_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in group.delays]
+        first_delay = group.delays[0]
         label = first_delay.rule or first_delay.what
-        parts.append(_render_lane(axis, label, bars, duration=wait.duration))
+        parts.append(_render_lane(axis, label, bars, duration=group.duration))
 
-    return f"<figure>{''.join(parts)}<figcaption>{_render_legend(slots, waits)}</figcaption></figure>"
+    return f"<figure>{''.join(parts)}<figcaption>{_render_legend(slots, delay_groups)}</figcaption></figure>"
 
 
-def _render_legend(slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
+def _render_legend(slots: Sequence[Slot], delay_groups: Sequence[DelayGroup]) -> str:
     drawn_states: set[MachineState] = set()
     for slot in slots:
         drawn_states.update(span.state for span in slot.spans)
@@ -96,7 +99,7 @@ def _render_legend(slots: Sequence[Slot], waits: Sequence[DelayGroup]) -> str:
     for state, css_class in CSS_CLASSES.items():
         if state in drawn_states:
             entries.append(_render_legend_entry(css_class, str(state)))
-    if waits:
+    if delay_groups:
         entries.append(_render_legend_entry("waiting", "no machine is being replaced"))
     return "".join(entries) + "<span>Times are UTC</span>"
 
@@ -107,7 +110,7 @@ def _render_legend_entry(css_class: str, label: str) -> str:
 
 def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelta, problem: str = "") -> str:
     """Return one row of the timeline: its label, its bars over the grid lines, and its total duration."""
-    grid = "".join(f'<hr style="left:{x}%">' for x, _ in axis.ticks())
+    grid = "".join(f'<hr style="left:{percent}%">' for percent, _ in axis.ticks())
     track = f'<div class="track">{grid}{"".join(bars)}</div>'
     label = f"{escape(name)} <b>✖ {problem}</b>" if problem else escape(name)
     return f'<div class="lane"><span>{label}</span>{track}<span>{format_rough_duration(duration)}</span></div>'
@@ -135,7 +138,7 @@ def _lane_label(slot: Slot) -> str:
     return f"{old_name} → {new_suffix}"
 
 
-def _span_bar(axis: _Axis, span: Span) -> str:
+def _render_span_bar(axis: _Axis, span: Span) -> str:
     description = f"{span.machine} {span.state}"
     if span.waits_for:
         description += f": {span.waits_for}"

@@ -45,19 +45,19 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
     yield f'<p class="{css_class}">{summary.outcome_symbol(report)} {escape(summary.format_outcome(report))}</p>'
     yield f"<p>{escape(summary.format_verdict(report))}</p>"
 
-    if log := summary.hook_log_lines(report):
-        heading, *lines = log
+    if hook_log := summary.hook_log_lines(report):
+        heading, *lines = hook_log
         yield f'<p class="advice">{escape(heading)}</p>'
         if lines:
-            yield _preformatted(line.lstrip() for line in lines)
+            yield _render_preformatted(line.lstrip() for line in lines)
 
     for advice in summary.list_advice(report, everything=everything):
         yield f'<p class="advice">{escape(advice.message)}</p>'
         if advice.commands:
             yield _render_commands(advice.commands)
 
-    facts = "".join(_render_key_figure(name, value) for name, value in _key_figures(report))
-    yield f'<dl class="facts">{facts}</dl>'
+    key_figures = "".join(_render_key_figure(name, value) for name, value in _key_figures(report))
+    yield f'<dl class="facts">{key_figures}</dl>'
 
 
 def _render_key_figure(name: str, value: str) -> str:
@@ -77,13 +77,13 @@ def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
 
 
 def _timeline_section(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
-    waits = summary.group_delays(report)
+    delay_groups = summary.group_delays(report)
     if slots:
         yield "<h2>Timeline</h2>"
-        yield render_timeline(report, slots, waits)
-    if waits:
+        yield render_timeline(report, slots, delay_groups)
+    if delay_groups:
         yield "<h2>Waits that cost time</h2>"
-        yield _render_list((format_rough_duration(wait.duration), wait.summary) for wait in waits)
+        yield _render_list((format_rough_duration(group.duration), group.summary) for group in delay_groups)
 
 
 def _notices_section(report: Report) -> Iterator[str]:
@@ -98,12 +98,12 @@ def _notices_section(report: Report) -> Iterator[str]:
 def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
     if not slots:
         return
-    names = [name.capitalize() for name in summary.TABLE_HEADINGS]
-    heading = "".join(f"<th>{name}</th>" for name in names)
+    headings = [name.capitalize() for name in summary.TABLE_HEADINGS]
+    header_cells = "".join(f"<th>{name}</th>" for name in headings)
     yield "<h2>Machines</h2>"
-    yield f"<table><thead><tr>{heading}</tr></thead>"
+    yield f"<table><thead><tr>{header_cells}</tr></thead>"
     for slot in slots:
-        yield _render_table_row(names, summary.table_cells(slot))
+        yield _render_table_row(headings, summary.table_cells(slot))
     yield "</table>"
 
 
@@ -125,7 +125,7 @@ def _events_section(events: Sequence[Mark], *, expanded: bool) -> Iterator[str]:
 
 def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:
     rows = (f"{line.at:%H:%M:%S}  {line.text}" if line.at else line.text for line in lines)
-    yield f"<details><summary>Step messages</summary>{_preformatted(rows)}</details>"
+    yield f"<details><summary>Step messages</summary>{_render_preformatted(rows)}</details>"
 
 
 def _render_list(items: Iterable[tuple[str, str]]) -> str:
@@ -143,5 +143,5 @@ def _render_commands(commands: Iterable[str]) -> str:
     return "<pre>" + "\n".join(rows) + "</pre>"
 
 
-def _preformatted(lines: Iterable[str]) -> str:
+def _render_preformatted(lines: Iterable[str]) -> str:
     return "<pre>" + escape("\n".join(lines)) + "</pre>"

@@ -35,6 +35,23 @@ _SHARED_SCOPE = "cluster"
 """The scope in a run of an earlier release, in which the control plane and the workers shared one budget."""
 
 
+def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
+    """Return a timeline for each replica whose machine was replaced or unavailable during the run.
+
+    A replica is one place in a pool, filled first by an old machine and then by its replacement. Control-plane replicas
+    come before workers, each in the order of their first event. `present` holds the Machines that exist now. Their
+    timestamps are used where events were lost.
+    """
+    replicas = _Replicas()
+    for event in _restore_ready_events(events, ended_at, present):
+        replicas.apply(event)
+    replicas.mark_unseen()
+
+    sorted_replicas = sorted(replicas.histories, key=lambda replica: replica.scope)
+    slots = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
+    return tuple(slot for slot in slots if slot.unavailable_spans)
+
+
 class _Change(NamedTuple):
     """The moment at which a replica entered a state."""
 
@@ -66,7 +83,7 @@ class _Replica:
     def machine(self) -> str:
         return self.changes[-1].machine
 
-    def record(self, at: datetime, state: MachineState, machine: str, waits_for: str = "") -> None:
+    def enter_state(self, at: datetime, state: MachineState, machine: str, waits_for: str = "") -> None:
         """Append a change, unless it repeats the current state.
 
         The timeline never goes backwards. If w-1 is ABSENT from 10:05 and w-4 is STARTING from 10:05 or earlier, the
@@ -75,12 +92,12 @@ class _Replica:
         self.overflowed_at = None
         if self.changes and self.changes[-1].at >= at:
             at = self.changes[-1].at
-            self._drop_momentary_state(machine)
+            self._drop_zero_length_state(machine)
 
         if not self._is_current(state, machine, waits_for):
             self.changes.append(_Change(at, state, machine, waits_for))
 
-    def _drop_momentary_state(self, next_machine: str) -> None:
+    def _drop_zero_length_state(self, next_machine: str) -> None:
         # The previous state took no time. It stays only if it is needed to name an earlier machine.
         is_absence_after_removal = self.state is MachineState.ABSENT and len(self.changes) > 1
         if self.machine == next_machine or is_absence_after_removal:
@@ -106,7 +123,7 @@ class _Replica:
         deleting_since = next(change.at for change in self.changes if change.state is MachineState.DELETING)
         return deleting_since < (event.created or event.at)
 
-    def backdate(self, at: datetime) -> None:
+    def backdate_absence(self, at: datetime) -> None:
         """Correct the time at which the removed machine disappeared to the earlier time `at`.
 
         A poll can notice the disappearance after the replacement was already created. Without this correction, the two
@@ -114,14 +131,14 @@ class _Replica:
         """
         if self.changes and self.state is MachineState.ABSENT and self.changes[-1].at > at:
             absence = self.changes.pop()
-            self.record(at, MachineState.ABSENT, absence.machine)
+            self.enter_state(at, MachineState.ABSENT, absence.machine)
 
 
 class _Replicas:
     """The histories of all replicas, built by applying a run's events in order."""
 
     def __init__(self) -> None:
-        self.all: list[_Replica] = []
+        self.histories: list[_Replica] = []
         self._by_machine: dict[str, _Replica] = {}
 
     def apply(self, event: Event) -> None:
@@ -133,28 +150,30 @@ class _Replicas:
         elif isinstance(event, StepStarted):
             self._reset_states(event.at)
         elif _is_overflow(event):
-            for replica in self.all:
+            for replica in self.histories:
                 if replica.overflowed_at is None:
                     replica.overflowed_at = event.at
 
     def mark_unseen(self) -> None:
-        for replica in self.all:
+        """Mark the replicas that were not Ready at an overflow, and about which no later event tells anything."""
+        for replica in self.histories:
             if replica.overflowed_at is not None and replica.state is not MachineState.READY:
-                replica.record(replica.overflowed_at, MachineState.UNSEEN, replica.machine)
+                replica.enter_state(replica.overflowed_at, MachineState.UNSEEN, replica.machine)
 
     def _apply_wait_reason(self, event: MachineWaiting) -> None:
+        """Note what a replica's current machine is waiting for. A Ready or absent machine waits for nothing."""
         replica = self._by_machine.get(event.machine)
         if replica is None or replica.machine != event.machine:
             return
         if replica.state not in (MachineState.READY, MachineState.ABSENT):
-            replica.record(event.at, replica.state, replica.machine, event.reason)
+            replica.enter_state(event.at, replica.state, replica.machine, event.reason)
 
     def _reset_states(self, at: datetime) -> None:
         """Reset all replicas when a step starts. Its first poll then reports every machine that is not Ready."""
-        for replica in self.all:
+        for replica in self.histories:
             is_being_replaced = replica.state in VACANT_STATES or replica.state is MachineState.STARTING
             state = MachineState.ABSENT if is_being_replaced else MachineState.READY
-            replica.record(at, state, replica.machine)
+            replica.enter_state(at, state, replica.machine)
 
     def _apply_change(self, event: MachineChanged) -> None:
         """Record a machine's new state in its replica."""
@@ -167,11 +186,11 @@ class _Replicas:
         elif ready_at is not None:
             if replica.state is MachineState.READY:
                 return  # a retried step reports the finished machines again
-            replica.backdate(ready_at)
+            replica.backdate_absence(ready_at)
 
         # A machine can become Ready some time before a poll notices it.
         changed_at = event.at if ready_at is None else min(event.at, ready_at)
-        replica.record(changed_at, event.state, event.machine)
+        replica.enter_state(changed_at, event.state, event.machine)
 
     def _assign_replica(self, event: MachineChanged) -> _Replica:
         """Give a replica to a machine that is seen for the first time, and return that replica."""
@@ -179,20 +198,20 @@ class _Replicas:
         replica = self._find_vacant_or_add(event) if is_successor else self._add(event)
         self._by_machine[event.machine] = replica
         if event.created is not None:
-            replica.backdate(event.created)
-            replica.record(event.created, MachineState.STARTING, event.machine)
+            replica.backdate_absence(event.created)
+            replica.enter_state(event.created, MachineState.STARTING, event.machine)
         return replica
 
     def _find_vacant_or_add(self, event: MachineChanged) -> _Replica:
         """Return the vacant replica that a new machine fills, or a new replica if none is vacant."""
-        vacant = [replica for replica in self.all if replica.is_vacant_for(event)]
+        vacant = [replica for replica in self.histories if replica.is_vacant_for(event)]
         if not vacant:
             return self._add(event)
         return min(vacant, key=_filling_order)
 
     def _add(self, event: MachineChanged) -> _Replica:
-        self.all.append(_Replica(event.scope, event.pool))
-        return self.all[-1]
+        self.histories.append(_Replica(event.scope, event.pool))
+        return self.histories[-1]
 
 
 def _is_overflow(event: Event) -> bool:
@@ -207,27 +226,12 @@ def _filling_order(replica: _Replica) -> tuple[bool, bool, datetime]:
     return is_unknown, has_machine, replica.changes[-1].at
 
 
-def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
-    """Return a timeline for each replica whose machine was replaced or unavailable during the run.
-
-    A replica is one place in a pool, filled first by an old machine and then by its replacement. Control-plane replicas
-    come before workers, each in the order of their first event. `present` holds the Machines that exist now. Their
-    timestamps are used where events were lost.
-    """
-    replicas = _Replicas()
-    for event in _restore_ready_events(events, ended_at, present):
-        replicas.apply(event)
-    replicas.mark_unseen()
-
-    sorted_replicas = sorted(replicas.all, key=lambda replica: replica.scope)
-    timelines = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
-    return tuple(slot for slot in timelines if slot.unavailable_spans)
-
-
-def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> list[Event]:
+def _restore_ready_events(
+    events: Sequence[Event], ended_at: datetime, current_machines: Iterable[Machine]
+) -> list[Event]:
     """Return the events, with the Ready events that the log has lost inserted at their times."""
     merged = list(events)
-    lost_events = _lost_ready_events(events, ended_at, present)
+    lost_events = _lost_ready_events(events, ended_at, current_machines)
     for lost_event in sorted(lost_events, key=lambda event: event.at):
         later_indexes = (index for index, event in enumerate(merged) if event.at > lost_event.at)
         position = next(later_indexes, len(merged))
@@ -235,7 +239,9 @@ def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: 
     return merged
 
 
-def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> Iterator[Event]:
+def _lost_ready_events(
+    events: Sequence[Event], ended_at: datetime, current_machines: Iterable[Machine]
+) -> Iterator[Event]:
     """Yield an event for each new Machine that became Ready after the run's event log had overflowed."""
     overflows = [event.at for event in events if _is_overflow(event)]
     overflowed_at = min(overflows, default=ended_at)
@@ -243,7 +249,7 @@ def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Ite
     seen_ready = {event.machine for event in changes if event.state is MachineState.READY}
     seen_starting = {event.machine for event in changes if event.state is MachineState.STARTING}
 
-    for machine in present:
+    for machine in current_machines:
         ready_at = machine.ready_since
         if machine.ready_status is not Ready.TRUE or ready_at is None or machine.name in seen_ready:
             continue

@@ -33,7 +33,7 @@ from workflows.report.record import Delay, Mark, Report, Slot
 
 TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
 MAX_MESSAGE_CHARS = 2_000
-"""The most characters of one message."""
+"""The length at which a message is truncated."""
 _MAX_DELAY_REASON_CHARS = 300
 _MAX_TABLE_REASON_CHARS = 50
 _REMEDIATION_RULE = "act"
@@ -84,9 +84,10 @@ def outcome_symbol(report: Report) -> str:
 
 
 def format_outcome(report: Report) -> str:
-    stopped = "stopped with " if report.run.is_stopped else ""
     duration = format_rough_duration(report.ended_at - report.began_at)
-    return f"{stopped}exit code {report.run.exit} after {duration}"
+    if report.run.is_stopped:
+        return f"stopped with exit code {report.run.exit} after {duration}"
+    return f"exit code {report.run.exit} after {duration}"
 
 
 def format_verdict(report: Report) -> str:
@@ -117,20 +118,20 @@ def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
     if report.run.commands:
         yield Advice("to pause the rollout", _printable_commands(report.run.commands))
 
-    has_omitted = False
+    omits_risky_remedy = False
     remedies_by_cause = [cause.remedies for cause in report.causes]
     for introduction, remedy in remedy_wording.with_connecting_words(remedies_by_cause):
         if remedy.loss is not Risk.NOTHING and not everything:
-            has_omitted = True
+            omits_risky_remedy = True
             continue
         for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
             if index == 0:
                 text = introduction + text
             yield Advice(printable(text, MAX_MESSAGE_CHARS), _printable_commands(commands))
 
-    if has_omitted:
-        explain = cli_hint("explain", report.cluster, report.namespace)
-        yield Advice("for the remedies that skip a safeguard or can lose data", _printable_commands((explain,)))
+    if omits_risky_remedy:
+        explain_command = cli_hint("explain", report.cluster, report.namespace)
+        yield Advice("for the remedies that skip a safeguard or can lose data", _printable_commands((explain_command,)))
 
 
 def _printable_commands(commands: tuple[str, ...]) -> tuple[str, ...]:
@@ -152,7 +153,7 @@ def group_delays(report: Report) -> list[DelayGroup]:
     for delay in report.delays:
         by_rule.setdefault(delay.rule or delay.what, []).append(delay)
     groups = [DelayGroup(tuple(delays)) for delays in by_rule.values()]
-    return sorted(groups, key=lambda wait: wait.duration, reverse=True)
+    return sorted(groups, key=lambda group: group.duration, reverse=True)
 
 
 def select_events(report: Report) -> tuple[Mark, ...]:
@@ -167,20 +168,20 @@ def select_notices(report: Report) -> list[Mark]:
     the verdict or a wait already cites is left out.
     """
     cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
-    notable = []
+    notices = []
     for event in select_events(report):
         if event.rule == _REMEDIATION_RULE:
-            notable.append(event)
+            notices.append(event)
         elif event.rule not in cited_rules and _is_notable(event.rule):
             cited_rules.add(event.rule)
-            notable.append(event.model_copy(update={"what": _first_clause(event)}))
+            notices.append(event.model_copy(update={"what": _first_clause(event)}))
 
     left_open = [replacement.name for replacement in report.replacements if replacement.left_open]
     # Each failed afterMachine hook already names its open replacement in the verdict. Add a notice if there are more.
-    failed_hooks = sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes)
-    if len(left_open) > failed_hooks:
-        notable.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
-    return notable
+    failed_hook_count = sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes)
+    if len(left_open) > failed_hook_count:
+        notices.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
+    return notices
 
 
 def _is_notable(rule: str) -> bool:

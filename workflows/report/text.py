@@ -38,20 +38,20 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     essentials = _essential_lines(report, slots, width, max_lines, everything=everything)
     yield from essentials
 
-    waits = [
+    wait_entries = [
         _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.summary}", width)
         for wait in summary.group_delays(report)
     ]
-    missing = _flatten(_wrap(f"Missing data: {description}", width) for description in report.missing)
+    missing_data_lines = _flatten(_wrap(f"Missing data: {description}", width) for description in report.missing)
     if everything:
-        events = _flatten(_event_lines(event, width) for event in summary.select_events(report))
-        yield from _paragraph(_flatten(waits))
-        yield from _paragraph(events + missing)
+        event_lines = _flatten(_event_lines(event, width) for event in summary.select_events(report))
+        yield from _paragraph(_flatten(wait_entries))
+        yield from _paragraph(event_lines + missing_data_lines)
         return
 
-    notices = [_event_lines(notice, width) for notice in summary.select_notices(report)]
-    free_lines = max_lines - len(essentials) - len(missing) - 1  # one line separates the paragraphs
-    details = _truncate(notices + waits, free_lines) + missing
+    notice_entries = [_event_lines(notice, width) for notice in summary.select_notices(report)]
+    free_lines = max_lines - len(essentials) - len(missing_data_lines) - 1  # one line separates the paragraphs
+    details = _truncate(notice_entries + wait_entries, free_lines) + missing_data_lines
     if details and free_lines > 0:
         yield ""
     yield from details
@@ -61,18 +61,18 @@ def _essential_lines(
     report: Report, slots: Sequence[Slot], width: int, max_lines: int, *, everything: bool
 ) -> list[str]:
     """Return the verdict, the hook's log, the advice and the machines, in fewer than `max_lines` if possible."""
-    head = list(_header_lines(report, width))
+    header = list(_header_lines(report, width))
     log = _paragraph(summary.hook_log_lines(report))
     advice = _paragraph(list(_advice_lines(report, width, everything=everything)))
-    machines = _table_lines([summary.table_cells(slot) for slot in slots], width)
+    table = _table_lines([summary.table_cells(slot) for slot in slots], width)
 
-    free_lines = max_lines - len(head) - len(advice)
-    if not everything and len(log) + len(machines) >= free_lines:
+    free_lines = max_lines - len(header) - len(advice)
+    if not everything and len(log) + len(table) >= free_lines:
         # A row can take several lines in a narrow terminal.
-        narrow_table = _table_lines([_short_cells(slot) for slot in slots], width)
-        machines = min(machines, narrow_table, key=len)
-        log = _shorten_log(log, free_lines - len(machines))
-    return head + log + advice + machines
+        narrow_table = _table_lines([_narrow_cells(slot) for slot in slots], width)
+        table = min(table, narrow_table, key=len)
+        log = _shorten_log(log, free_lines - len(table))
+    return header + log + advice + table
 
 
 def _shorten_log(paragraph: list[str], free_lines: int) -> list[str]:
@@ -106,12 +106,12 @@ def _table_lines(rows: list[tuple[str, ...]], width: int) -> list[str]:
     return _paragraph(_flatten(format_table_rows([summary.TABLE_HEADINGS, *rows], width)))
 
 
-def _short_cells(slot: Slot) -> tuple[str, ...]:
+def _narrow_cells(slot: Slot) -> tuple[str, ...]:
     """Return a row without the longest wait, and without the prefix that the new machine shares with the old one."""
-    old_name, new_name, *times, _ = summary.table_cells(slot)
+    old_name, new_name, down_at, ready_at, down_for, _longest_wait = summary.table_cells(slot)
     if new_name:
         new_name = "…-" + new_name.rpartition("-")[2]
-    return old_name, new_name, *times, ""
+    return old_name, new_name, down_at, ready_at, down_for, ""
 
 
 def _event_lines(event: Mark, width: int) -> list[str]:
@@ -138,6 +138,7 @@ def _flatten(blocks: Iterable[Iterable[str]]) -> list[str]:
 
 
 def _paragraph(block: list[str]) -> list[str]:
+    """Put a blank line above the lines, if there are any."""
     return ["", *block] if block else []
 
 

@@ -14,7 +14,7 @@ from guards.shared.check_specs import ObjectCheck
 from workflows.yamls.located import YamlNode
 
 _CORE_GROUP = ""
-_NAMESPACED = {
+_NAMESPACED_RESOURCES = {
     _CORE_GROUP: "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates "
     "replicationcontrollers resourcequotas serviceaccounts services",
     "apps": "controllerrevisions daemonsets deployments replicasets statefulsets",
@@ -29,7 +29,7 @@ _NAMESPACED = {
     "postgresql.cnpg.io": "backups clusters",
 }
 """Well-known namespaced resources, as space-separated names by API group."""
-_CLUSTER_SCOPED = {
+_CLUSTER_SCOPED_RESOURCES = {
     _CORE_GROUP: "componentstatuses namespaces nodes persistentvolumes",
     "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingadmissionpolicies "
     "validatingadmissionpolicybindings validatingwebhookconfigurations",
@@ -55,9 +55,9 @@ unknown resource of such a group is reported as a mistake.
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
 _VALUE = rf"\s*(?:{_WORD}\s*)?"
-_EQUALITY_TEST = rf"(?:==?|!=){_VALUE}"  # != test
-_NUMBER_TEST = r"[<>]\s*\d+\s*"  # > 3
-_SET_TEST = rf"(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"  # in (db,cache)
+_EQUALITY_TEST = rf"(?:==?|!=){_VALUE}"  # as in tier!=web
+_NUMBER_TEST = r"[<>]\s*\d+\s*"  # as in size>3
+_SET_TEST = rf"(?<=\s)(?:in|notin)\s*\({_VALUE}(?:,{_VALUE})*\)\s*"  # as in app in (db,cache)
 _OPERATOR_AND_VALUE = f"{_EQUALITY_TEST}|{_NUMBER_TEST}|{_SET_TEST}"
 # A requirement is `!key`, `key`, or a key with one of the tests above.
 _REQUIREMENT = rf"\s*(?:!\s*{_KEY}\s*|{_KEY}\s*(?:{_OPERATOR_AND_VALUE})?)"
@@ -141,8 +141,8 @@ def find_object_check_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
 def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     """Yield the mistakes that would make the check's request to the API server fail."""
     group = check.api_version.rpartition("/")[0]
-    is_namespaced = check.resource in _NAMESPACED.get(group, "").split()
-    is_cluster_scoped = check.resource in _CLUSTER_SCOPED.get(group, "").split()
+    is_namespaced = check.resource in _NAMESPACED_RESOURCES.get(group, "").split()
+    is_cluster_scoped = check.resource in _CLUSTER_SCOPED_RESOURCES.get(group, "").split()
     is_builtin_group = "." not in group
     reads_workload_cluster = bool(check.secret)  # the Secret holds that cluster's kubeconfig
     is_name_without_namespace = bool(check.name) and not check.namespace
@@ -163,6 +163,7 @@ def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
 
 
 def _expression_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
+    """Yield the first mistake that keeps the check's CEL expression from ever being true."""
     text = check.expression
     for literal in _TIME_LITERAL.findall(text):
         # A valid literal equals itself. An invalid one, such as duration('1d'), makes the comparison fail.

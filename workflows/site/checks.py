@@ -26,6 +26,8 @@ from workflows.site.forms import (
     raise_validation_errors,
 )
 
+MAX_EXPRESSION_CHARS = 4000
+"""Maximum length of an expression or query, in characters."""
 EXPORT_CONTEXT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
 
@@ -42,10 +44,6 @@ def _only_on_export(validate: Callable[[str], str]) -> Callable[[str, Validation
         return text
 
     return validator
-
-
-MAX_EXPRESSION_CHARS = 4000
-"""Maximum length of an expression or query, in characters."""
 
 
 def _validate_length(text: str) -> str:
@@ -67,8 +65,8 @@ def _validate_url(text: str) -> str:
         raise ValueError("the URL contains a login; put it into a Secret and name that in `secret`")
 
     # The API's path is appended to the URL, so the URL cannot have a query or a fragment.
-    has_separator = any(character in text for character in " ?#")
-    has_safe_characters = text.isascii() and text.isprintable() and not has_separator
+    has_space_query_or_fragment = any(character in text for character in " ?#")
+    has_safe_characters = text.isascii() and text.isprintable() and not has_space_query_or_fragment
     has_address = bool(parts.hostname) and parts.scheme in ("http", "https")
     if not has_address or parts.port == 0 or not has_safe_characters:
         raise ValueError(f"seen {text!r}, expected a base URL like https://prometheus.example.org:9090")

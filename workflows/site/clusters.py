@@ -236,10 +236,11 @@ class Cluster(ConfigSection):
 
     @model_validator(mode="after")
     def _reject_safeguards_on_exempt_pools(self) -> "Cluster":
-        exempt = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
+        """Reject settings that work by withholding a permit, because an exempt pool needs no permits."""
+        exempt_pools = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
         if self.control_plane and self.exempt.control_plane:
-            exempt.append(self.control_plane)
-        for pool in exempt:
+            exempt_pools.append(self.control_plane)
+        for pool in exempt_pools:
             if pool.soak or pool.approval or pool.checks:
                 raise ValueError(f"pool {pool.name} is exempt, so its soak, approval and checks would not hold it")
             if pool.hooks:

@@ -49,7 +49,7 @@ def _to_input_name(key: str) -> str:
     return key.lower().replace("-", "_")
 
 
-def _validate_constants(constants: dict[str, str]) -> dict[str, str]:
+def _validate_with_keys(constants: dict[str, str]) -> dict[str, str]:
     """Validate the keys of a hook's `with`. A key must not hide a value that the run provides."""
     for key in constants:
         if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
@@ -113,7 +113,7 @@ class Hook(ConfigSection):
     """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
     input parameters.
     """
-    with_: Annotated[dict[str, str], AfterValidator(_validate_constants), Field(alias="with")] = Field(default={})
+    with_: Annotated[dict[str, str], AfterValidator(_validate_with_keys), Field(alias="with")] = Field(default={})
     """Additional inputs for the hook, as constant strings."""
     service_account_name: Annotated[ObjectName, AfterValidator(_reject_reserved_account)] | None = None
     """The ServiceAccount that the hook runs as, which you create in `argo.namespace`.
@@ -152,7 +152,7 @@ class Hook(ConfigSection):
             self._reject_pod_settings()
         elif self.inputs:
             raise ValueError("inputs is only for a templateRef; other hooks get their values without it")
-        self._reject_provided_values()
+        self._reject_overridden_inputs()
         return self
 
     def _reject_pod_settings(self) -> None:
@@ -169,7 +169,7 @@ class Hook(ConfigSection):
         if self.drill:
             raise ValueError("drill cannot apply to a templateRef, which a drill never starts; remove the key")
 
-    def _reject_provided_values(self) -> None:
+    def _reject_overridden_inputs(self) -> None:
         """Reject a variable or constant that would override what another key provides."""
         variables = [variable.name for variable in self.container.env] if self.container else []
         if self.workload_rules and "KUBECONFIG" in variables:

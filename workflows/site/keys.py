@@ -133,8 +133,8 @@ class SiteKeys(ConfigSection):
     def notify_secrets(self) -> tuple[str, ...]:
         """Names of the Secrets that hold the notification receivers' URLs."""
         secrets = []
-        cluster_settings = [cluster.notify for cluster in self.clusters]
-        for notify in (self.notify, *cluster_settings):
+        cluster_notifications = [cluster.notify for cluster in self.clusters]
+        for notify in (self.notify, *cluster_notifications):
             if notify and notify.receiver != Notify.NOBODY:
                 secrets.append(notify.secret)
         return tuple(dict.fromkeys(secrets))
@@ -213,7 +213,7 @@ class SiteKeys(ConfigSection):
 
     @property
     def trigger_namespace(self) -> str:
-        """The namespace of the Sensor and the EventSource. Argo Events connects them only to a bus beside them."""
+        """The namespace of the Sensor and the EventSource. Argo Events connects them only to an EventBus there."""
         return self.events.event_bus.namespace or self.argo.namespace
 
     def untriggered_in(self, namespace: str) -> tuple[str, ...]:

@@ -248,7 +248,8 @@ class Site(SiteKeys):
                 return True
             settings_by_pool = parse_canary(cluster_canary_json(self, cluster))
             for settings in settings_by_pool.values():
-                if settings.after_first_machine or settings.before_workers:
+                needs_approval = settings.after_first_machine or settings.before_workers
+                if needs_approval:
                     return True
         return False
 
@@ -256,8 +257,10 @@ class Site(SiteKeys):
     def waits(self) -> bool:
         """Whether the config lets a run wait on purpose.
 
-        Any run can wait for `maxConcurrentClusters`, and any enforced one for heartbeats, because `connect` needs no
-        new export. Then the steps enforce `argo.deadline` instead of Argo, which would count the waiting time too.
+        With `maxConcurrentClusters`, a run can wait for other clusters. In enforce mode it can wait for heartbeats,
+        which the `connect` command can enable at any time, without a change to the exported manifests.
+
+        If a run can wait, the steps enforce `argo.deadline` instead of Argo, which would also count the waits.
         """
         return bool(self.max_concurrent_clusters or self.enforced)
 
@@ -308,8 +311,8 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
         raise SiteError("seen text with line breaks, expected the path of a config file")
 
     errors: list[str] = []
-    sources = PatchSources()
-    root = expand_shorthands(read_document(path), path.parent, errors, sources)
+    patch_sources = PatchSources()
+    root = expand_shorthands(read_document(path), path.parent, errors, patch_sources)
     context = EXPORT_CONTEXT if for_export else None
     try:
         site = SiteFile.model_validate(root.to_python(), context=context)
@@ -330,7 +333,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     loaded_values = dict(site)
     loaded_values["parameters"] = dict(site.parameters)  # a copy, because a program can change this dict in place
     site._as_loaded = _LoadedValues(loaded_values)
-    site._patch_sources = sources
+    site._patch_sources = patch_sources
     site._hook_files = HookFiles(path.absolute().parent)
     return site
 

@@ -1,4 +1,8 @@
-"""The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes."""
+"""The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes.
+
+Each command imports its implementation when it runs, which keeps the start of the CLI fast. `parameter_flags` turns the
+parameter `which` into the shared flags that select a cluster, such as `--cluster` and `--context`.
+"""
 
 from enum import StrEnum
 from typing import Annotated
@@ -106,10 +110,10 @@ def _print_fleet_status(which: ClusterOptions, output: OutputFormat) -> None:
     table = "\n".join(format_fleet_table(rows, terminal_width()))
     print_output(document, output, table=table, name=names)
 
-    if failed := [row for row in rows if row.exit]:
-        status_command = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
-        cause = f"{len(failed)} of {len(rows)} clusters are unreadable"
-        raise CommandError(Exit(failed[0].exit), f"{cause}. Next: {status_command}")
+    if unreadable := [row for row in rows if row.exit]:
+        status_command = f"capi-rollout status --cluster {unreadable[0].namespace}/{unreadable[0].cluster}"
+        cause = f"{len(unreadable)} of {len(rows)} clusters are unreadable"
+        raise CommandError(Exit(unreadable[0].exit), f"{cause}. Next: {status_command}")
 
 
 @handle_command_errors
@@ -137,9 +141,9 @@ def watch(
 
     target = which.resolve_target()
     with which.connect() as client, detach_on_interrupt():
-        auto_brake = make_auto_pause_callback(client, _report_pause) if arm_brake else None
+        pause_on_violation = make_auto_pause_callback(client, _report_pause) if arm_brake else None
         reader = create_reader(client, target)
-        result, lines = watch_run(client, reader, create_console(), on_poll=auto_brake, form=output)
+        result, lines = watch_run(client, reader, create_console(), on_poll=pause_on_violation, form=output)
     exit_with_run_result(result, lines)
 
 
@@ -167,13 +171,13 @@ def explain(
         blocker_notices = tuple(read_mutex_notices(client, situation))
         blocker_notices += tuple(blocking_volume_notices(client, situation))
         storage_notices = tuple(missing_copy_notices(client, situation))
-        diagnosis = build_advice(situation, storage_notices, blocker_notices, hook_log)
+        advice = build_advice(situation, storage_notices, blocker_notices, hook_log)
 
     if output is StreamFormat.JSON:
-        print_output(diagnosis.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
+        print_output(advice.model_dump(mode="json", by_alias=True), OutputFormat.JSON, table="", name="")
         return
 
-    explanation = render_advice(diagnosis)
+    explanation = render_advice(advice)
     for line in explanation.text.splitlines():
         if not line or line.strip() in explanation.commands:  # a wrapped command could not be copied
             typer.echo(with_invoked_name(line))
@@ -197,10 +201,10 @@ def runs(
         now = client.now() + client.server_ahead()
         last_outcome = ""
         if not statuses:  # the Lease keeps the last outcome after Argo has deleted the run
-            cluster_reader = create_reader(client, target)
-            lease_state, holder = cluster_reader.read_lease()
-            record = cluster_reader.request_record_with_outcome(lease_state, holder)
-            last_outcome = describe_stored_outcome(lease_state, record=record)
+            reader = create_reader(client, target)
+            lease_state, lease_holder = reader.read_lease()
+            request_record = reader.request_record_with_outcome(lease_state, lease_holder)
+            last_outcome = describe_stored_outcome(lease_state, record=request_record)
 
     if statuses:
         table = "\n".join(format_runs_table(statuses, now, terminal_width()))

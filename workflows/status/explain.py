@@ -1,7 +1,9 @@
 """Decide what `explain` says: the worst problem in one sentence, what to do, what not to do, and the details.
 
-`build_advice` merges the notices of `status` into one document, which `advice_text` lays out. A *problem* is a notice
-that is an error or a warning. The first case that applies shapes the advice:
+`build_advice` merges the notices of `status` into one document, which `advice_text` lays out. A notice is an
+`Insight`, and a *problem* is a notice that is an error or a warning.
+
+The first case that applies shapes the advice:
 
 1. There is an error about etcd's quorum. Only its remedies are offered, and *brakes*, which stop further removals.
 2. Copies of some data are missing. That becomes the headline, and its remedies join those of the other notices.
@@ -83,7 +85,9 @@ def build_advice(
     )
 
 
-def _draft_for_quorum_error(situation: Situation, notices: Sequence[Insight], storage: Sequence[Insight]) -> _Draft:
+def _draft_for_quorum_error(
+    situation: Situation, notices: Sequence[Insight], storage_notices: Sequence[Insight]
+) -> _Draft:
     """Offer only the quorum's remedies and the brakes, because any other remedy could destroy an etcd member."""
     problems = _errors_and_warnings(notices)
     quorum_errors = [problem for problem in problems if _is_quorum_error(problem)]
@@ -93,21 +97,22 @@ def _draft_for_quorum_error(situation: Situation, notices: Sequence[Insight], st
         headline=_headline(problems[0]),
         remedies=[*quorum_errors[0].remedies, *brakes],
         problems=quorum_errors,
-        details=_collect_details(situation, [*storage, *relevant_notices]),
+        details=_collect_details(situation, [*storage_notices, *relevant_notices]),
     )
 
 
-def _usual_draft(situation: Situation, notices: Sequence[Insight], storage: Sequence[Insight]) -> _Draft:
+def _usual_draft(situation: Situation, notices: Sequence[Insight], storage_notices: Sequence[Insight]) -> _Draft:
     problems = _errors_and_warnings(notices)
     return _Draft(
         headline=_headline(problems[0]) if problems else describe_rollout(situation, tuple(notices)),
         remedies=_usual_remedies(situation, notices),
         problems=problems,
-        details=_collect_details(situation, [*storage, *notices]),
+        details=_collect_details(situation, [*storage_notices, *notices]),
     )
 
 
 def _lead_with_missing_copies(usual: _Draft, missing_copies: Sequence[Insight]) -> _Draft:
+    """Put the missing copies first, and move the usual headline into the details."""
     return _Draft(
         headline=_headline(missing_copies[0]),
         remedies=[*_remedies_of(missing_copies), *usual.remedies],
@@ -170,13 +175,16 @@ def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Sort the remedies by risk, and drop each that repeats an earlier one in other words or with other flags."""
     distinct: dict[object, Remedy] = {}
     for remedy in sort_by_risk(remedies):
-        is_run_advised = any(
-            earlier.only_starts_a_run and not earlier.finishes_a_revert for earlier in distinct.values()
-        )
+        is_run_advised = any(_is_ordinary_run(earlier) for earlier in distinct.values())
         if remedy.purpose is Purpose.RERUN and is_run_advised:
             continue
         distinct.setdefault(_remedy_key(remedy), remedy)
     return tuple(distinct.values())
+
+
+def _is_ordinary_run(remedy: Remedy) -> bool:
+    """Return whether the remedy just starts a run, other than the run that completes a revert."""
+    return remedy.only_starts_a_run and not remedy.finishes_a_revert
 
 
 def _remedy_key(remedy: Remedy) -> object:
