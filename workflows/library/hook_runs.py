@@ -1,4 +1,8 @@
-"""Run a hook's exported program on this machine, for the user's unit tests."""
+"""Run a hook's exported program on this machine, for the user's unit tests.
+
+`export` turns a `@script` function into an Argo script template, whose program reads its arguments from the
+environment. `run_hook` builds that template and does Argo's part: it fills in the inputs and starts the program.
+"""
 
 import base64
 import inspect
@@ -87,8 +91,9 @@ def run_hook(
 
     inputs = _sample_inputs(hook, Phase(phase)) | input_overrides
     encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
-    variables = _resolve_environment(script, inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs})
-    if VALUES_ENV_VAR not in variables:
+    tag_values = inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs}
+    variables = _resolve_environment(script, tag_values)
+    if VALUES_ENV_VAR not in variables:  # every template of a @script function sets it
         raise SiteError(f"{phase} hook {hook.name} is not a @script function, so only a pod can run it")
 
     hidden_packages: list[str] = []

@@ -86,7 +86,7 @@ def rollout(
         own_labels = workflow.labels or {}
         workflow.labels = instance_labels(site.argo.instance_id) | own_labels
 
-    targets = _known_targets(site, arguments["cluster"], options.get("with_items"))
+    targets = _target_clusters(site, arguments["cluster"], options.get("with_items"))
     for warning in _find_warnings(site, workflow, targets):
         warnings.warn(warning, stacklevel=2)
 
@@ -178,10 +178,10 @@ def _require_runnable(site: Site, workflow: Workflow) -> None:
         )
 
 
-def _known_targets(site: Site, cluster: str, with_items: object) -> list[Cluster]:
+def _target_clusters(site: Site, cluster: str, with_items: object) -> list[Cluster]:
     """Return the clusters that the step rolls out, as far as they are known before Argo evaluates an expression."""
     if len(site.clusters) == 1:
-        return list(site.clusters)
+        return list(site.clusters)  # any valid expression must name this one
     names = {cluster}
     if isinstance(with_items, list | tuple):
         pattern = cluster.replace(" ", "")  # Argo also accepts `{{ item }}`
@@ -200,21 +200,21 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
 
     starts_runs_automatically = site.events.enabled or site.backstop
     for cluster in targets:
-        subject = f"cluster {_cluster_key(cluster)}"
+        key = _cluster_key(cluster)
         if not site.enforces(cluster):
             yield (
-                f"{subject} is in watch mode, so a change rolls out without waiting for this Workflow. "
+                f"cluster {key} is in watch mode, so a change rolls out without waiting for this Workflow. "
                 "Next: set enforce: true and trigger: false on the cluster, then capi-rollout install"
             )
         elif cluster.trigger and site.backstop == "all":
             yield (
-                f"{subject} has a trigger, and with `backstop: all` any change starts a run without waiting for this "
-                "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
+                f"cluster {key} has a trigger, and with `backstop: all` any change starts a run without waiting for "
+                "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
             )
         elif cluster.trigger and site.adapter_of(cluster) and starts_runs_automatically:
             yield (
-                f"{subject} has a trigger, so a change to its control plane starts a run without waiting for this "
-                "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
+                f"cluster {key} has a trigger, so a change to its control plane starts a run without waiting for "
+                "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
             )
 
 
@@ -231,14 +231,14 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
 
 def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     """Return the run parameters as text. Literal values are validated here, and Argo expressions later in the pod."""
-    texts = parameters_as_text(parameters)
+    parameter_texts = parameters_as_text(parameters)
     for name in submit_step.CLUSTER_PARAMETERS:
-        if name in texts:
+        if name in parameter_texts:
             raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
-    literal_values = {name: text for name, text in texts.items() if text and not _is_expression(text)}
+    literal_values = {name: text for name, text in parameter_texts.items() if text and not _is_expression(text)}
     # This raises BadInput for an invalid value. The parser also requires a cluster, so pass a placeholder.
     read_parameters({"clusterName": "any", **literal_values})
-    return texts
+    return parameter_texts
 
 
 def _validate_options(options: Mapping[str, object]) -> None:

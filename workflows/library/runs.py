@@ -1,4 +1,8 @@
-"""Connect a cluster, submit a run and wait for it from Python. Nothing here prints."""
+"""Connect a cluster, submit a run and wait for it from Python. Nothing here prints.
+
+`submit`, `wait` and `connect_cluster` wrap the code of the commands, and turn its errors into `RunError`. Workflows are
+created and read through a backend, which is either the Kubernetes API or an Argo Server.
+"""
 
 import os
 from collections.abc import Callable, Iterator
@@ -138,7 +142,7 @@ def submit(  # noqa: PLR0913 - the flags of the command
     )
 
 
-def wait(  # noqa: PLR0913
+def wait(  # noqa: PLR0913 - the connection arguments of `submit`
     run: Run | str,
     timeout: float | timedelta | None = None,
     *,
@@ -164,7 +168,7 @@ def wait(  # noqa: PLR0913
         StillRunning: The timeout expired (exit code 124), or the server was unreachable for 15 minutes (69).
         RunError: The arguments are invalid, or the Workflow cannot be read.
     """
-    limit = parse_timeout(timeout)
+    time_limit = parse_timeout(timeout)
     if not isinstance(run, Run | str):
         raise RunError(f"run is {short_repr(run)}, expected the result of submit or the name of a Workflow")
     if isinstance(run, Run):
@@ -176,14 +180,14 @@ def wait(  # noqa: PLR0913
     with translate_errors():
         if isinstance(run, Run):
             with closing(run._connect()) as backend:
-                outcome = workflow.wait(backend, run.manifest, limit)
+                outcome = workflow.wait(backend, run.manifest, time_limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
             _validate_workflow_name(namespace, run)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
                 manifest = backend.get(WORKFLOW, namespace, run)
-                outcome = workflow.wait(backend, manifest, limit)
+                outcome = workflow.wait(backend, manifest, time_limit)
 
     if isinstance(outcome, UnfinishedResult):
         raise StillRunning(outcome.sentence, outcome.exit)
@@ -220,7 +224,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
     """
     messages: list[str] = []
 
-    def agree(warnings: list[str]) -> None:
+    def confirm_warnings(warnings: list[str]) -> None:
         if not yes:
             raise RunError(f"{'; '.join(warnings)}. Next: pass yes=True")
         messages.extend(f"warning: {warning}" for warning in warnings)
@@ -231,7 +235,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
         request = ConnectRequest.for_target(site, target, undo=False)
         access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
-            request.run(client, access, server, store_only=False, confirm=agree, report=messages.append)
+            request.run(client, access, server, store_only=False, confirm=confirm_warnings, report=messages.append)
     return messages
 
 

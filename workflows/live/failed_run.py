@@ -41,7 +41,7 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     if failure is None:
         return
 
-    was_stopped = failure.result.is_stop and "hook" not in failure.refusal_rule_ids
+    was_stopped = failure.result.is_stop and not _has_hook_failed(failure)
     verb = "was stopped" if was_stopped else _failure_verb(failure)
     is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.cause_messages[:_MAX_CAUSES_SHOWN])
@@ -58,11 +58,15 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
         what=f"Run {failure.run_name} {verb}: {'; '.join(causes)}",
         impact=_failure_impact(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
-        headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
+        headline=_headline(situation.poll, failure, verb),
         details=(f"Run {failure.run_name} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
     )
+
+
+def _has_hook_failed(failure: RunFailure) -> bool:
+    return "hook" in failure.refusal_rule_ids
 
 
 def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
@@ -80,16 +84,18 @@ def _failure_verb(failure: RunFailure) -> str:
     return "was refused" if failure.result.label == Decision.REFUSED else "failed"
 
 
-def _headline_suffix(poll: Poll, failure: RunFailure) -> str:
-    """Return what follows "The last run failed" in the headline."""
-    if "hook" in failure.refusal_rule_ids:
-        return ": a hook did not succeed"
+def _headline(poll: Poll, failure: RunFailure, verb: str) -> str:
+    """Return how the run ended, with the most specific cause that is known."""
+    if _has_hook_failed(failure):
+        return f"The last run {verb}: a hook did not succeed"
     for rule in failure.refusal_rule_ids:
-        if headline := look_up_rule(rule).headline:
-            return f": {headline[0].lower()}{headline[1:]}"
-    if clause := format_unavailable_suffix(poll):
-        return clause
-    return ", and the rollout is unfinished" if has_work_left(poll) else ""
+        if cause := look_up_rule(rule).headline:
+            return f"The last run {verb}: {cause[0].lower()}{cause[1:]}"
+    if unavailable_suffix := format_unavailable_suffix(poll):
+        return f"The last run {verb}{unavailable_suffix}"
+    if has_work_left(poll):
+        return f"The last run {verb}, and the rollout is unfinished"
+    return f"The last run {verb}"
 
 
 def _failure_impact(situation: Situation, failure: RunFailure) -> str:
@@ -127,7 +133,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
         verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
         return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
-    if "hook" in failure.refusal_rule_ids or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
+    if _has_hook_failed(failure) or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
 
     current_remedies = list(suggest_remedies(situation.poll))

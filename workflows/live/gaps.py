@@ -4,6 +4,8 @@ An admission policy can be active and still miss a pool, for example if it was e
 provider. Such a pool is a gap. `workflows.holding` finds gaps from evidence: the policy, the Machines' annotations and
 the provider's Deployment. This module reads the evidence with the operator's credentials, because a run's pods may not
 read all of it.
+
+The run parameters count as evidence only if they are the installed ones, or if the policy cannot be read.
 """
 
 from collections.abc import Iterator
@@ -31,7 +33,7 @@ _NO_NAMESPACE = ""
 """The namespace argument for a cluster-scoped object, or to list all namespaces."""
 _ANY_LABELS = ""
 EVIDENCE_TTL = timedelta(minutes=5)
-"""How long `watch` keeps evidence that shows no fault. A fault is a gap that the config does not intend."""
+"""How long `watch` reuses the evidence. While a gap contradicts the config, it is read at every poll."""
 
 
 @dataclass
@@ -45,7 +47,7 @@ class GapReader:
     unreadable_sources: tuple[str, ...] = ()
     """The evidence that could not be read."""
     _evidence: GateEvidence | None = None
-    _machine_pools: tuple[str, ...] = ()
+    _machine_pool_names: tuple[str, ...] = ()
     _read_at: datetime | None = None
 
     def find_gaps(self, snapshot: Snapshot) -> tuple[GateGap, ...]:
@@ -72,28 +74,28 @@ class GapReader:
 
     def _all_pools(self, snapshot: Snapshot) -> Iterator[GatedPool]:
         """Yield every pool of the Cluster, including the unsupported and exempt ones that the snapshot omits."""
-        reference = snapshot.cluster.control_plane_ref
-        if reference and not snapshot.pools_in_scope(Scope.CONTROL_PLANE):
-            providers = dict.fromkeys(adapter.provider for adapter in registry.adapters_for_kind(reference.kind))
-            yield GatedPool(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
+        control_plane = snapshot.cluster.control_plane_ref
+        if control_plane and not snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+            providers = dict.fromkeys(adapter.provider for adapter in registry.adapters_for_kind(control_plane.kind))
+            yield GatedPool(control_plane.kind, control_plane.name, Scope.CONTROL_PLANE, tuple(providers))
         for pool in snapshot.pools:
             pool_providers = (pool.provider,) if pool.provider else ()
             yield GatedPool(pool.kind, pool.name, pool.scope, pool_providers)
         for name in exempt_deployment_names(self.parameters):
             yield GatedPool(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
-        for name in self._machine_pools:
+        for name in self._machine_pool_names:
             yield GatedPool(MACHINE_POOL, name, Scope.WORKERS)
 
     def _read_evidence(self, snapshot: Snapshot) -> GateEvidence:
         """Read the policy, the Machines and the provider's controller. A part that cannot be read is left out."""
         name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
-        labels = f"{CLUSTER_LABEL}={name}"
+        cluster_selector = f"{CLUSTER_LABEL}={name}"
         self.unreadable_sources = ()
 
         evidence = self._read_policy_evidence(namespace, name)
-        self._refresh_machine_pools(namespace, labels)
+        self._refresh_machine_pools(namespace, cluster_selector)
         provider = self._choose_provider(snapshot, evidence)
-        return self._with_provider_evidence(evidence, provider, namespace, labels)
+        return self._with_provider_evidence(evidence, provider, namespace, cluster_selector)
 
     def _read_policy_evidence(self, namespace: str, name: str) -> GateEvidence:
         provider = self.parameters.control_plane_provider
@@ -108,28 +110,29 @@ class GapReader:
         return evidence
 
     def _choose_provider(self, snapshot: Snapshot, evidence: GateEvidence) -> str:
+        """Return the configured control-plane provider. If the parameters are not trusted, prefer the detected one."""
         configured = self.parameters.control_plane_provider
         if _trusts_parameters(evidence):
             return configured
         detected = [pool.provider for pool in snapshot.pools if pool.provider]
         return detected[0] if detected else configured
 
-    def _refresh_machine_pools(self, namespace: str, labels: str) -> None:
+    def _refresh_machine_pools(self, namespace: str, cluster_selector: str) -> None:
         with self._tolerate_read_errors("MachinePools"):
             kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
-            pools = self.cluster.list(kind, namespace, labels, lambda pool: get_str(pool, "metadata", "name"))
-            self._machine_pools = tuple(pools)
+            pools = self.cluster.list(kind, namespace, cluster_selector, lambda pool: get_str(pool, "metadata", "name"))
+            self._machine_pool_names = tuple(pools)
 
     def _with_provider_evidence(
-        self, evidence: GateEvidence, provider: str, namespace: str, labels: str
+        self, evidence: GateEvidence, provider: str, namespace: str, cluster_selector: str
     ) -> GateEvidence:
-        """Add what is known about a supported control-plane provider. `labels` selects the Cluster's Machines."""
+        """Add what is known about a supported control-plane provider: its Machines and its controller."""
         adapter = registry.adapter_for_provider(provider)
         if adapter is None:
             return evidence
 
         with self._tolerate_read_errors("Machines"):
-            machines = self.cluster.list(MACHINE, namespace, labels, dict)
+            machines = self.cluster.list(MACHINE, namespace, cluster_selector, dict)
             evidence = replace(evidence, annotation_keys_by_machine=collect_annotation_keys(machines))
         with self._tolerate_read_errors("the provider's Deployment"):
             all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, _ANY_LABELS, dict)

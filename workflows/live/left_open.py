@@ -32,14 +32,16 @@ from workflows.live.retry_advice import retry_remedies
 from workflows.live.situation import Situation
 
 
-def open_replacement_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
+def open_replacement_notice(
+    situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
+) -> Insight:
     """Return the notice for an open replacement.
 
     `submit_remedies` holds the remedy that submits a run. It is empty if this notice should not advise a run.
     """
     poll = situation.poll
-    message = describe_replacement(record)
-    if host := _awaited_host(situation, record):
+    message = describe_replacement(replacement)
+    if host := _awaited_host(situation, replacement):
         reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
         caution = "Before you reset that host yourself, check that its data exists elsewhere."
         return Insight(
@@ -51,42 +53,48 @@ def open_replacement_notice(situation: Situation, record: Replacement, submit_re
             details=(message, reboot, caution),
         )
 
-    if situation.mode.has_template and not needs_run_to_complete(poll, record):
+    if situation.mode.has_template and not needs_run_to_complete(poll, replacement):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
-    return _awaiting_run_notice(situation, record, submit_remedies)
+    return _awaiting_run_notice(situation, replacement, submit_remedies)
 
 
-def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
+def _awaited_host(situation: Situation, replacement: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
     run_state = situation.lease_state.run_state
     if not (run_state and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
 
     hosts = run_state.freed_hosts.values()
-    return next((host for host in hosts if host.machine_name in (record.removed_machine_name, record.name)), None)
+    return next(
+        (host for host in hosts if host.machine_name in (replacement.removed_machine_name, replacement.name)), None
+    )
 
 
-def _awaiting_run_notice(situation: Situation, record: Replacement, submit_remedies: tuple[Remedy, ...]) -> Insight:
+def _awaiting_run_notice(
+    situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
+) -> Insight:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
-    last_wait = _describe_last_wait(situation, record)
-    workload_wait = _last_workload_wait(situation, record)
+    last_wait_sentences = _describe_last_wait(situation, replacement)
+    workload_wait = _last_workload_wait(situation, replacement)
     workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
-    fixes = _workload_fixes(workload_wait) if workload_wait else []
+    workload_remedies = _inspect_or_revert_remedies(workload_wait) if workload_wait else []
     submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
-    skip = _offer_to_skip(situation, record)
+    skip_offer = _offer_to_skip(situation, replacement)
 
-    # `unfinished_revert_notices` offers the other retries.
-    retries = [retry for retry in retry_remedies(situation, record) if not retry.finishes_a_revert]
+    # A retry that finishes a revert has its own notice, in `unfinished_revert_notices`.
+    retries = [retry for retry in retry_remedies(situation, replacement) if not retry.finishes_a_revert]
     return Insight(
         level=Level.WARNING,
         rule="replacement",
-        what=describe_replacement(record),
-        impact=" ".join(("No run is active, and a run closes it only after that.", *last_wait, *skip.cautions)),
-        commands=(*submit_commands, *skip.commands),
+        what=describe_replacement(replacement),
+        impact=" ".join(
+            ("No run is active, and a run closes it only after that.", *last_wait_sentences, *skip_offer.cautions)
+        ),
+        commands=(*submit_commands, *skip_offer.commands),
         headline="A replacement is still open, and no run is active",
-        details=(describe_replacement(record), *last_wait, *workload_details),
-        remedies=(*fixes, *submit_remedies, *retries, *skip.remedies),
+        details=(describe_replacement(replacement), *last_wait_sentences, *workload_details),
+        remedies=(*workload_remedies, *submit_remedies, *retries, *skip_offer.remedies),
     )
 
 
@@ -99,35 +107,36 @@ class _SkipOffer(NamedTuple):
     cautions: tuple[str, ...] = ()
 
 
-def _offer_to_skip(situation: Situation, record: Replacement) -> _SkipOffer:
+def _offer_to_skip(situation: Situation, replacement: Replacement) -> _SkipOffer:
+    """Return the ways to skip what the replacement waits for. None is offered while etcd has lost its quorum."""
     if any(lost_quorum_notices(situation)):
         return _SkipOffer()
-    remedies = skip_or_close_remedies(situation.poll, record)
+    remedies = skip_or_close_remedies(situation.poll, replacement)
     if not remedies:
         return _SkipOffer()
-    if record.awaits_only_workloads:
-        return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, record).commands)
+    if replacement.awaits_only_workloads:
+        return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, replacement).commands)
 
     close_remedy = remedies[-1]  # the partial skips come before it
-    caution = f"Closing it by hand discards {record.skip_warning_message}."
+    caution = f"Closing it by hand discards {replacement.skip_warning_message}."
     return _SkipOffer(remedies, close_remedy.commands, (caution,))
 
 
-def _describe_last_wait(situation: Situation, record: Replacement) -> list[str]:
+def _describe_last_wait(situation: Situation, replacement: Replacement) -> list[str]:
     """Return a sentence on what the last run waited for, if that differs from the current wait."""
-    stored_record = find_stored_record(situation.poll, record)
-    if stored_record and stored_record.available_at and stored_record.wait_message != record.wait_message:
-        return [f"The last run waited for {stored_record.wait_message}."]
+    stored = find_stored_record(situation.poll, replacement)
+    if stored and stored.available_at and stored.wait_message != replacement.wait_message:
+        return [f"The last run waited for {stored.wait_message}."]
     return []
 
 
-def _workload_fixes(wait: Wait) -> list[Remedy]:
+def _inspect_or_revert_remedies(wait: Wait) -> list[Remedy]:
     return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY]
 
 
-def _last_workload_wait(situation: Situation, record: Replacement) -> Wait | None:
+def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait | None:
     """Return what the last run reported about the replacement's workloads, if they did not work."""
     run_state = situation.lease_state.run_state
-    if run_state is None or not needs_workload_comparison(situation.poll, record):
+    if run_state is None or not needs_workload_comparison(situation.poll, replacement):
         return None
-    return next((wait for wait in run_state.waits if wait.rule == "workload" and wait.key == record.name), None)
+    return next((wait for wait in run_state.waits if wait.rule == "workload" and wait.key == replacement.name), None)

@@ -40,13 +40,20 @@ def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
     for finding in find_blocked_deletions(situation):
         impact = "The rollout cannot continue until that is resolved."
         avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
-        extra_fields: dict[str, object] = {}
-        if finding.gist:  # the text has details that soon go out of date, so it makes a poor headline
-            machines = {machine.name: machine for machine in situation.poll.snapshot.machines}
-            extra_fields["headline"] = f"The deletion of {finding.machine} does not end"
-            extra_fields["since"] = machines[finding.machine].deleting_since
+        if not finding.gist:
+            yield notice_from_finding(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,))
+            continue
+
+        # A finding has a gist if its full text soon goes out of date. Such a text makes a poor headline.
+        machines_by_name = {machine.name: machine for machine in situation.poll.snapshot.machines}
         yield notice_from_finding(
-            Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **extra_fields
+            Level.WARNING,
+            finding,
+            machine=finding.machine,
+            impact=impact,
+            avoid=(avoid,),
+            headline=f"The deletion of {finding.machine} does not end",
+            since=machines_by_name[finding.machine].deleting_since,
         )
 
 
@@ -55,12 +62,12 @@ def last_copy_notices(situation: Situation) -> Iterator[Insight]:
 
     A run removes such a machine only if the operator names it.
     """
-    down = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
-    if down and not situation.active_run:
+    down_machines = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
+    if down_machines and not situation.active_run:
         yield Insight(
             level=Level.WARNING,
             rule="repair",
-            what=f"{names_with_verb(down)} down, and may hold the last copy of some data",
+            what=f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
             impact="No run removes such a machine unless you name it.",
             commands=(cli_command("explain", situation),),
             remedies=suggest_remedies(situation.poll),
@@ -106,14 +113,14 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
         headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
 
     impact = "The remaining machines are waiting for it."
-    offered_remedies: tuple[Remedy, ...] = ()
+    stall_remedies: tuple[Remedy, ...] = ()
     if delay is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
-        offered_remedies = suggest_remedies(poll, active=bool(situation.active_run))
+        stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
     inspection = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
     commands = inspection.commands
-    if offered_remedies:  # only `explain` says under which conditions they apply
+    if stall_remedies:  # only `explain` says under which conditions they apply
         commands = (inspection.command, cli_command("explain", situation))
 
     reason = describe_machine_wait(machine)
@@ -126,5 +133,5 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
         headline=headline,
         details=(summary,),
         commands=commands,
-        remedies=(*offered_remedies, inspection),
+        remedies=(*stall_remedies, inspection),
     )

@@ -9,8 +9,8 @@ One poll has three stages:
    the poll goes on without them, and `Situation.read_errors` says so.
 2. In enforce mode, complete the snapshot: test the admission policy with a dry run, mark the pools that it does not
    match (gaps), and add the heartbeats, which are the Leases of the workload cluster's Nodes.
-3. Reconstruct the run state (`_advance`). The CLI may start in the middle of a rollout, so it takes from the Lease what
-   the active run remembers, such as since when it has been waiting.
+3. Reconstruct the run state and build the `Poll`. The CLI may start in the middle of a rollout, so it takes from the
+   Lease what the active run remembers, such as since when it has been waiting.
 """
 
 from collections.abc import Sequence
@@ -90,21 +90,21 @@ class SituationReader:
         return self.poller.observer.parameters
 
     def poll(self) -> Situation:
-        """Read the cluster, its runs and its Lease once, and test the gate."""
+        """Read the cluster, its runs and its Lease once, and test the admission policy."""
         snapshot = self.poller.poll()
         runs = self.poller.call_with_retries(self._read_runs)
         run = select_current_run(runs)
-        queued = tuple(other for other in runs if other.is_active and other is not run)
+        queued_runs = tuple(other for other in runs if other.is_active and other is not run)
         lease_state, holder = self.poller.call_with_retries(self.read_lease)
         if holder and _has_ended(holder, runs):
             holder = None  # a run that is terminated leaves its Lease behind
 
-        last_ended_at = lease_state.last_run.recorded_at if lease_state.last_run else None
-        snapshot, policy_test = self._probe_gate(snapshot, holder, last_ended_at)
+        last_run_ended_at = lease_state.last_run.recorded_at if lease_state.last_run else None
+        snapshot, policy_test_result = self._test_policy(snapshot, holder, last_run_ended_at)
         gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
         snapshot = mark_ungated_pools(snapshot, gaps)
         snapshot = self.with_heartbeats(snapshot)
-        poll = self._advance(snapshot, lease_state, holder, run)
+        poll = self._reconstruct_poll(snapshot, lease_state, holder, run)
 
         if run and run.is_active:
             request_record = self._request_record
@@ -118,19 +118,19 @@ class SituationReader:
             run=run,
             run_namespace=self.run_namespace,
             read_errors=tuple(self._read_errors.values()),
-            queued_runs=queued,
+            queued_runs=queued_runs,
             mode=self.mode,
-            policy_test_result=policy_test,
+            policy_test_result=policy_test_result,
             gate_gaps=gaps,
             unreadable_gap_sources=self._gap_reader.unreadable_sources,
             request_record=request_record,
         )
 
-    def _advance(
+    def _reconstruct_poll(
         self, snapshot: Snapshot, lease_state: LeaseState, holder: LeaseHolder | None, run: Run | None
     ) -> Poll:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
-        parameters = self._parameters_of(run)
+        parameters = self._effective_parameters(run)
         renewed_at = holder.renewed_at if holder else None
         run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
         # To pin is to record a pool's spec or template, against which the rules detect later changes.
@@ -148,7 +148,7 @@ class SituationReader:
                 limiter.reset()
         return poll
 
-    def _parameters_of(self, run: Run | None) -> Parameters:
+    def _effective_parameters(self, run: Run | None) -> Parameters:
         # The next run does not inherit an ended run's arguments, so they count only if it was selected by name.
         followed_run = None
         if run and (run.is_active or self.run_name):
@@ -183,8 +183,8 @@ class SituationReader:
             return snapshot
         return replace(snapshot, heartbeats=self._heartbeat_reader.read(snapshot))
 
-    def _probe_gate(
-        self, snapshot: Snapshot, holder: LeaseHolder | None, ended_at: datetime | None
+    def _test_policy(
+        self, snapshot: Snapshot, holder: LeaseHolder | None, last_run_ended_at: datetime | None
     ) -> tuple[Snapshot, PolicyTestResult | None]:
         """Test the admission policy. If it is down, the returned snapshot marks the gate as missing."""
         if snapshot.gate is None:  # watch mode has no policy to test
@@ -195,7 +195,7 @@ class SituationReader:
             return snapshot, PolicyTestResult(Liveness.LIVE)
 
         test_result = check_policy(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)
-        if test_result.is_cache_stale and _was_run_just_active(snapshot.server_time, holder, ended_at):
+        if test_result.is_cache_stale and _was_run_just_active(snapshot.server_time, holder, last_run_ended_at):
             # The policy's cache is expected to lag just after a run has written, so this is no sign of a broken gate.
             test_result = PolicyTestResult(Liveness.UNVERIFIED, test_result.failure_reason)
 
@@ -250,8 +250,8 @@ def _has_ended(holder: LeaseHolder, runs: Sequence[Run]) -> bool:
     return any(holder.matches_run(run) for run in runs if not run.is_active)
 
 
-def _was_run_just_active(now: datetime, holder: LeaseHolder | None, ended_at: datetime | None) -> bool:
+def _was_run_just_active(now: datetime, holder: LeaseHolder | None, last_run_ended_at: datetime | None) -> bool:
     """Return whether a run has renewed the Lease, or has ended, within the Lease's duration."""
     if holder and holder.renewed_at and now - holder.renewed_at < LEASE_DURATION:
         return True
-    return ended_at is not None and now - ended_at < LEASE_DURATION
+    return last_run_ended_at is not None and now - last_run_ended_at < LEASE_DURATION

@@ -69,36 +69,42 @@ def evaluate_check(
         site = as_exportable_site(site)
         parameters = resolve_target(site, cluster, parameters=None, namespace=None).parameters
         cluster_entry = find_cluster_entry(site, parameters)
-        check, source = _find_cel_check(name, decode_checks(parameters.checks))
+        check, object_check = _find_cel_check(name, decode_checks(parameters.checks))
 
         now = ServerClock().now() if at is None else require_utc_time("at", at)
-        supplied = _SuppliedObjects(objects, now)
-        # Only a check of the management cluster, which needs no Secret, defaults to the Cluster's namespace.
-        namespace = source.namespace
-        if not namespace and not source.secret:
-            namespace = cluster_entry.namespace
+        client = _SuppliedObjects(objects, now)
+        namespace = _namespace_to_search(object_check, cluster_entry.namespace)
         try:
-            outcome = object_checks.evaluate(source, Expression(source.expression), supplied, namespace)
+            outcome = object_checks.evaluate(object_check, Expression(object_check.expression), client, namespace)
         except (CelMissing, ValueError) as error:
             raise RunError(f"check {check}: {error}") from error
 
     detail = printable(outcome.message, MAX_OUTCOME_LENGTH)
     if outcome.state is CheckState.PASSING:
         return Result(int(Exit.DONE), f"check {check} passes: {detail}")
+    # A run waits for a failing check, so use the text of that wait.
     message = Wait("check", f"check {check} does not pass", detail).text
     return Result(int(Exit.REFUSED), message, findings=(Finding(rule="check", subject="", text=message),))
 
 
 def _find_cel_check(name: str, checks: Collection[Check]) -> tuple[Check, ObjectCheck]:
-    """Return the check that `name` selects, and its source. Raise RunError if it is ambiguous or has no expression."""
+    """Return the check that `name` selects, and its query. Raise RunError if it is ambiguous or has no expression."""
     matches = select_checks(name, checks)
     check = matches[0]
-    source = check.source
-    if any(other.source != source for other in matches[1:]):
+    object_check = check.source
+    if any(other.source != object_check for other in matches[1:]):
         raise RunError(f"{name} means several checks. Next: pass one of {', '.join(map(str, matches))}")
-    if not isinstance(source, ObjectCheck):
+    if not isinstance(object_check, ObjectCheck):
         raise RunError(f"check {check} has no CEL expression, so it needs its server. Next: capi-rollout drill")
-    return check, source
+    return check, object_check
+
+
+def _namespace_to_search(object_check: ObjectCheck, cluster_namespace: str) -> str:
+    """Return the check's namespace. Only in the management cluster does it default to that of the Cluster."""
+    reads_management_cluster = not object_check.secret  # any other cluster needs a kubeconfig Secret
+    if reads_management_cluster and not object_check.namespace:
+        return cluster_namespace
+    return object_check.namespace
 
 
 class _SuppliedObjects:
@@ -128,7 +134,7 @@ class _SuppliedObjects:
         raise NotFound(f'{kind.resource} "{name}" not found')
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
-        api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")
+        api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")  # the core group has no name
         terms = _TERM_SEPARATOR.split(validate_selector(labels)) if labels else []
 
         results = []

@@ -74,7 +74,7 @@ class FaultInjector:
         self._failing_until: dict[Check, float] = {}
         """The simulated second at which each check that has failed passes again."""
         self._unused_faults: list[Fault] = []
-        self._present_at_power_loss: list[MachineRecord] = []
+        self._machines_at_first_power_off: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
         self.workloads = SimulatedWorkloads(world)
         self.last_fault_second = 0.0
@@ -94,7 +94,7 @@ class FaultInjector:
 
     def list_removed_after_power_off(self) -> list[str]:
         """Return the names of the machines that existed at the first power loss, and were deleted after it."""
-        return [machine.name for machine in self._present_at_power_loss if machine.deleted]
+        return [machine.name for machine in self._machines_at_first_power_off if machine.deleted]
 
     def describe_unused_faults(self) -> list[str]:
         """Describe the faults that have not been injected yet."""
@@ -148,9 +148,11 @@ class FaultInjector:
         self._unused_faults.remove(fault)
 
         if fault._kind == "power_off":
-            if not self._present_at_power_loss:
-                self._present_at_power_loss = [machine for machine in self._world.machines() if not machine.deleted]
-            self._keep_off(fault._target)
+            if not self._machines_at_first_power_off:
+                self._machines_at_first_power_off = [
+                    machine for machine in self._world.machines() if not machine.deleted
+                ]
+            self._keep_host_off(fault._target)
         elif fault._kind == "failing_check":
             self._fail_checks(fault._target, fault._lasting)
         elif fault._kind == "broken_daemon_set":
@@ -165,38 +167,39 @@ class FaultInjector:
             previous_until = self._failing_until.get(check, until)
             self._failing_until[check] = max(until, previous_until)
 
-    def _prevent_boot_on_host_of(self, original: str) -> None:
+    def _prevent_boot_on_host_of(self, original_name: str) -> None:
         """Make the Machine that now occupies this original machine's host hang, even after a reboot."""
-        successor = self._machine_on_host_of(original)
+        successor = self._machine_on_host_of(original_name)
         if successor:
             self._world.plan(successor.name, boot=NEVER)
             self._world.broken_machine_names.add(successor.name)
 
-    def _keep_off(self, original: str) -> None:
+    def _keep_host_off(self, original_name: str) -> None:
         """Switch off the host of this original machine, now and whenever another Machine claims it."""
-        machine = self._machine_on_host_of(original)
+        machine = self._machine_on_host_of(original_name)
         if machine:
             self._switch_off(machine)
 
         occupant = machine.name if machine else None
-        self._on_next_occupant(original, previous=occupant, action=partial(self._keep_off, original))
+        self._on_next_occupant(original_name, previous=occupant, action=partial(self._keep_host_off, original_name))
 
     def _switch_off(self, machine: MachineRecord) -> None:
-        machine.reboot_count += 1  # cancels the remaining steps of its start
+        machine.reboot_count += 1  # the simulator drops the pending boot steps of an earlier count
         if machine.node:
             faults.cut_power(self._world, machine.name)
         else:
             machine.booted_at = None
 
-    def _on_next_occupant(self, original: str, previous: str | None, action: Callable[[], None]) -> None:
-        self._world.schedule_when(lambda: self._is_host_reused(original, previous), action)
+    def _on_next_occupant(self, original_name: str, previous: str | None, action: Callable[[], None]) -> None:
+        """Call `action` once a Machine other than `previous` claims the host of this original machine."""
+        self._world.schedule_when(lambda: self._is_host_reused(original_name, previous), action)
 
-    def _is_host_reused(self, original: str, previous: str | None) -> bool:
-        """Return whether the host of the machine `original` now has a Machine other than `previous`."""
-        machine = self._machine_on_host_of(original)
+    def _is_host_reused(self, original_name: str, previous: str | None) -> bool:
+        """Return whether the host of this original machine now has a Machine other than `previous`."""
+        machine = self._machine_on_host_of(original_name)
         return machine is not None and machine.name != previous
 
-    def _machine_on_host_of(self, original: str) -> MachineRecord | None:
-        """Return the Machine on the host that the machine `original` had at the start, or None if that host is free."""
-        host = self._host_by_machine[original]
+    def _machine_on_host_of(self, original_name: str) -> MachineRecord | None:
+        """Return the Machine on the host that this original machine had at the start, or None if that host is free."""
+        host = self._host_by_machine[original_name]
         return next((machine for machine in self._world.machines() if machine.server_address == host), None)

@@ -78,12 +78,12 @@ class SimulatedHooks:
 
     def _register_programs(self, execute: Collection[str]) -> None:
         """Note the hooks whose exported program is to run. Raise RunError if one has a stand-in, or needs a pod."""
-        for name in execute:
-            for key in self._select_keys(name):
+        for selector in execute:
+            for key in self._select_keys(selector):
                 if key in self._stand_ins:
-                    raise RunError(f"hook {name} is in both hooks and execute. Next: remove it from one")
+                    raise RunError(f"hook {selector} is in both hooks and execute. Next: remove it from one")
                 if self.hooks_by_key[key].python is None:
-                    raise RunError(f"only a pod can run hook {name}. Next: pass a function for it in hooks")
+                    raise RunError(f"only a pod can run hook {selector}. Next: pass a function for it in hooks")
                 self._keys_to_execute.add(key)
 
     def describe_unexecuted_hooks(self) -> list[str]:
@@ -93,9 +93,11 @@ class SimulatedHooks:
 
     def warnings(self, *, succeeded: bool) -> Iterator[str]:
         """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
-        called = {call.name for call in self.calls if call.executed}
+        executed_names = {call.name for call in self.calls if call.executed}
         for phase, name in filter(self._has_code, self.hooks_by_key):
-            if succeeded and name not in called:  # a test of a failed run may expect that the hook is not called
+            if (
+                succeeded and name not in executed_names
+            ):  # a test of a failed run may expect that the hook is not called
                 yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
             for difference in self._differences_from_real_run(phase, self.hooks_by_key[HookKey(phase, name)]):
                 yield f"{phase} hook {name} {difference}"
@@ -114,11 +116,11 @@ class SimulatedHooks:
 
             script = load_hook_template(self._site, phase, hook)["script"]
             arguments = _find_argument_names(script["source"])
-            has_references = any("valueFrom" in variable for variable in script["env"])
-            if has_references or script.get("envFrom") or hook.workload_rules:
+            has_value_from = any("valueFrom" in variable for variable in script["env"])
+            if has_value_from or script.get("envFrom") or hook.workload_rules:
                 yield "ran without its Secrets. Next: pass a function in hooks that calls run_hook with env"
 
-        if any(call.result == "false" for call in calls):
+        if any(call.result == "false" for call in calls):  # a returned value is encoded as JSON
             yield "returned False, which counts as success. Next: raise an exception to fail"
         if phase is Phase.AFTER_MACHINE:
             yield from self._after_machine_differences(calls, arguments)
@@ -137,8 +139,8 @@ class SimulatedHooks:
 
         got_empty_prepared = any(not call.values["prepared"] for call in calls)
         before_calls = [call for call in self.calls if call.phase == Phase.BEFORE_MACHINE.value]
-        before_hook_was_skipped = any(not call.executed for call in before_calls)
-        if "prepared" in arguments and got_empty_prepared and before_hook_was_skipped:
+        before_hook_was_assumed = any(not call.executed for call in before_calls)
+        if "prepared" in arguments and got_empty_prepared and before_hook_was_assumed:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
     def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
@@ -152,7 +154,7 @@ class SimulatedHooks:
         elif key in self._keys_to_execute:
             outcome = self._run_program(phase, hook, values)
         else:
-            outcome = HookOutcome()
+            outcome = HookOutcome(exit_code=0)  # assumed to succeed
 
         call = HookCall(
             name=name,
@@ -168,7 +170,7 @@ class SimulatedHooks:
 
         if outcome.exit_code == 0:
             return HookAttempt(outcome.result)
-        failure = f"main: Error (exit code {outcome.exit_code})"
+        failure = f"main: Error (exit code {outcome.exit_code})"  # Argo's message for a failed container
         if hook.log_in_message:
             failure += f": {outcome.error}"
         return HookAttempt(failure_message=failure)
@@ -184,7 +186,7 @@ class SimulatedHooks:
                 choices = [f"{key.phase}/{key.name}" for key in self.hooks_by_key]
             else:
                 choices = [key.name for key in self.hooks_by_key]
-            require_known("hook", selector, dict.fromkeys(choices))
+            require_known("hook", selector, dict.fromkeys(choices))  # raises, and lists the choices
         return keys
 
     def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> HookOutcome:
@@ -193,13 +195,13 @@ class SimulatedHooks:
 
         settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
         try:
-            process = run_hook(self._site, phase.value, hook.name, settable)
+            hook_result = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
             return HookOutcome(_SIGTERM_EXIT_CODE, error=f"it exceeded its timeout of {hook.timeout}")
-        if process.exit_code == 0:
-            return HookOutcome(result=process.result)
-        error = process.log.strip() or f"exit code {process.exit_code}"
-        return HookOutcome(process.exit_code, error=error)
+        if hook_result.exit_code == 0:
+            return HookOutcome(result=hook_result.result)
+        error = hook_result.log.strip() or f"exit code {hook_result.exit_code}"
+        return HookOutcome(hook_result.exit_code, error=error)
 
 
 def _select_run_hooks(site: Site, hooks_parameter: str) -> dict[HookKey, Hook]:

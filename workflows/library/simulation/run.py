@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 from typing import Literal, cast
 
 from guards.core.verdict import Result
+from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.library.arguments import RunParameters
 from guards.library.results import to_public_findings
@@ -93,8 +94,8 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         target = resolve_target(site, cluster, parameters, namespace=None)
         cluster_entry = find_cluster_entry(site, target.parameters)
         _require_simulated_provider(site, cluster_entry)
-        values = _parameter_values(site, cluster_entry, target.arguments)
-        simulated_parameters = build_run_parameters(values)
+        parameter_texts = _parameter_values(site, cluster_entry, target.arguments)
+        simulated_parameters = build_run_parameters(parameter_texts)
 
         # Build the simulated cluster, and change the version of its pools.
         blueprint, pools_of_assumed_size = build_blueprint(site, cluster_entry, pools or {})
@@ -113,20 +114,21 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         )
         injector = FaultInjector(world, decode_checks(simulated_parameters.checks), faults)
         approval_delay = None if approve_after is None else require_duration("approve_after", approve_after)
-        surroundings = _TestEnvironment(
+        environment = _TestEnvironment(
             world=world, hooks=simulated_hooks, faults=injector, approval_delay=approval_delay
         )
 
         # The caveats need `target.parameters`, which still has the settings that the simulator cannot honor.
-        unsimulated = [f"size of pool {name}" for name in pools_of_assumed_size]
-        unsimulated += caveats.list_unsimulated_config(site, cluster_entry, target.parameters)
+        not_simulated = [f"size of pool {name}" for name in pools_of_assumed_size]
+        not_simulated += caveats.list_unsimulated_config(site, cluster_entry, target.parameters)
         warning_texts = [*caveats.collect_export_warnings(site), *target.flag_warnings]
 
-        recorder = MomentRecorder(world, values)
-        workflow = SimulatedWorkflow(surroundings, simulated_parameters)
+        # Run the steps, and record the state of the machines along the way.
+        recorder = MomentRecorder(world, parameter_texts)
+        workflow = SimulatedWorkflow(environment, simulated_parameters)
         result = workflow.run()
-        warning_texts += _collect_warnings(workflow, result, surroundings, target.parameters)
-        run = _finish_simulation(workflow, result, surroundings, recorder, unsimulated)
+        warning_texts += _collect_warnings(workflow, result, environment, target.parameters)
+        run = _finish_simulation(workflow, result, environment, recorder, not_simulated)
     for message in dict.fromkeys(warning_texts):
         warnings.warn(message, stacklevel=2)
     return run
@@ -147,8 +149,8 @@ class _TestEnvironment(SimulatedEnvironment):
     def hook_retry_limit(self, phase: Phase, name: str) -> int:
         return self.hooks.hooks_by_key[HookKey(phase, name)].retries
 
-    def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
-        return self.hooks.call(phase, name, values, self.world.now())
+    def call_hook(self, phase: Phase, name: str, parameter_texts: dict[str, str]) -> HookAttempt:
+        return self.hooks.call(phase, name, parameter_texts, self.world.now())
 
     def check_failure_message(self, check: Check) -> str:
         return "a simulated fault" if self.faults.is_check_failing(check) else ""
@@ -169,54 +171,54 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
 
 def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
-    values = {
+    parameter_texts = {
         "pollInterval": _POLL_INTERVAL,
         **default_run_parameters(site, cluster.namespace, cluster.name),
         **arguments,
         "deadline": site.argo.deadline,
     }
     if not site.remediation.enabled:
-        values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
-    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
-    if WORKLOADS_ENTRY in values.get("preconditions", "").split(","):
+        parameter_texts["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
+    simulated = {name: value for name, value in parameter_texts.items() if name not in _UNSIMULATED_PARAMETERS}
+    if WORKLOADS_ENTRY in parameter_texts.get("preconditions", "").split(","):
         simulated["preconditions"] = WORKLOADS_ENTRY  # the only one for which the simulator has objects
     return simulated
 
 
 def _collect_warnings(
-    workflow: SimulatedWorkflow, result: Result, surroundings: _TestEnvironment, configured: Parameters
+    workflow: SimulatedWorkflow, result: Result, environment: _TestEnvironment, configured_parameters: Parameters
 ) -> list[str]:
     """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
-    succeeded = not result.exit
-    warning_texts = list(surroundings.hooks.warnings(succeeded=succeeded))
-    warning_texts += caveats.fault_warnings(surroundings.faults, configured)
+    succeeded = result.exit == Exit.DONE
+    warning_texts = list(environment.hooks.warnings(succeeded=succeeded))
+    warning_texts += caveats.fault_warnings(environment.faults, configured_parameters)
     if succeeded:
         warning_texts += caveats.limit_warnings(workflow.log_lines)
-        warning_texts += caveats.dead_host_warnings(surroundings.world)
+        warning_texts += caveats.dead_host_warnings(environment.world)
     return warning_texts
 
 
 def _finish_simulation(
     workflow: SimulatedWorkflow,
     result: Result,
-    surroundings: _TestEnvironment,
+    environment: _TestEnvironment,
     recorder: MomentRecorder,
-    unsimulated: list[str],
+    not_simulated: list[str],
 ) -> SimulatedRun:
     """Follow the machines beyond the end of the run, and return the result.
 
     A run that would wait forever, as for an approval that nobody gives, has the outcome `held`. It has not ended, so it
     has no exit code, and its exit handler does not run.
     """
-    duration = surroundings.world.now() - recorder.moments[0].at
-    unused_faults = surroundings.faults.describe_unused_faults()
+    duration = environment.world.now() - recorder.moments[0].at
+    unused_faults = environment.faults.describe_unused_faults()
 
     outcome: Literal["succeeded", "failed", "held"] = "held"
     exit_code = None
     if not workflow.is_held:
-        outcome = "failed" if result.exit else "succeeded"
+        outcome = "succeeded" if result.exit == Exit.DONE else "failed"
         exit_code = int(result.exit)
-        surroundings.faults.cancel_unused_faults()
+        environment.faults.cancel_unused_faults()
         workflow.run_exit_handler()
         recorder.advance_until_stable()
     recorder.record()
@@ -229,8 +231,8 @@ def _finish_simulation(
         most_down=max(len(moment.down) for moment in recorder.moments),
         duration=duration,
         findings=to_public_findings(result),
-        hook_calls=tuple(surroundings.hooks.calls),
+        hook_calls=tuple(environment.hooks.calls),
         moments=tuple(recorder.moments),
-        not_simulated=(*surroundings.hooks.describe_unexecuted_hooks(), *unused_faults, *unsimulated),
+        not_simulated=(*environment.hooks.describe_unexecuted_hooks(), *unused_faults, *not_simulated),
         log=format_log(workflow.log_lines),
     )
