@@ -17,10 +17,10 @@ from guards.subcommand_parameters import BACKSTOP_SPECS, SUBMIT_SPECS, SubmitPar
 
 _ALL_CLUSTERS = ""
 """The key under which `read_site_values` returns the defaults of all clusters."""
-_BACKSTOP_ONLY_FLAGS = [spec for spec in BACKSTOP_SPECS if spec.field_name not in Parameters.model_fields]
-FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_FLAGS)
-"""Every flag: the parameters of a run (`KNOBS`), and those that only the verb `backstop` has."""
-_FLAG_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
+_BACKSTOP_ONLY_SPECS = [spec for spec in BACKSTOP_SPECS if spec.field_name not in Parameters.model_fields]
+FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_SPECS)
+"""Every flag: the parameters of a run (`KNOBS`), and those of `backstop`, the periodic search for missed runs."""
+_SPEC_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
 
 Model = TypeVar("Model", bound=BaseModel)
 
@@ -54,7 +54,10 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
 
 
 def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
-    """Return the arguments of the run to submit. Empty inputs are left out, so that they keep their defaults."""
+    """Return the arguments of the run to submit. Empty inputs are left out, so that they keep their defaults.
+
+    The input `cluster` selects one of the config file's clusters, which the input `clusters` lists.
+    """
     known_clusters = texts.get("clusters", "").split(",")
     namespace, name = find_cluster(texts.get("cluster", ""), known_clusters)
     arguments = {"clusterName": name, "clusterNamespace": namespace}
@@ -110,7 +113,8 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
 def validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
     """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release.
 
-    The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image.
+    The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image, which
+    supports two: `CONTRACT` and the newer `ENFORCING_CONTRACT`.
     """
     contract = texts.get("contract", CONTRACT)
     if contract not in (CONTRACT, ENFORCING_CONTRACT):
@@ -137,7 +141,7 @@ def _error_message(detail: Mapping[str, object]) -> str:
     """Format one pydantic error, as in `clusterName (--cluster-name): is required`."""
     location = detail["loc"]
     name = str(location[0]) if isinstance(location, tuple) and location else "parameters"
-    spec = _FLAG_BY_NAME.get(name)
+    spec = _SPEC_BY_NAME.get(name)
     label = f"{name} ({spec.flag})" if spec else name
     if detail["type"] == "missing":
         return f"{label}: is required"

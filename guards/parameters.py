@@ -2,6 +2,9 @@
 
 The WorkflowTemplate's arguments, the command-line flags and the table in docs/cli.md are all generated from the
 `Parameters` model. Argo passes every value as text, such as "30s" or "false", so the defaults are text too.
+
+A user may set a `text_field` for one run, whereas the WorkflowTemplate supplies each `template_field`. In enforce mode,
+Cluster API needs a permit from the run to remove a machine. Otherwise the run only watches the rollout.
 """
 
 import re
@@ -38,7 +41,7 @@ from guards.shared.window_parsing import parse_windows
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""
 ENFORCING_CONTRACT = "2"
-"""The version that a WorkflowTemplate with rounds asks for, so that an image that cannot run them refuses the run."""
+"""The version for a WorkflowTemplate with Argo steps for each machine. An image too old to run them refuses it."""
 
 DEFAULT_REMEDIATIONS = "2"
 """The default of `maxRemediations` where remediation is enabled."""
@@ -101,20 +104,20 @@ def _parse_condition_types(value: object) -> object:
 
     Spaces and duplicates are ignored, but an empty entry between commas is an error.
     """
-    names = value
+    entries = value
     if isinstance(value, str):
         if not value.strip():
             return ()
-        names = tuple(dict.fromkeys(name.strip() for name in value.split(",")))
-    if isinstance(names, tuple) and not all(_is_required_condition(str(name)) for name in names):
+        entries = tuple(dict.fromkeys(entry.strip() for entry in value.split(",")))
+    if isinstance(entries, tuple) and not all(_is_valid_condition_entry(str(entry)) for entry in entries):
         raise ValueError(
             f"{value!r} is not a list of condition types (as StorageSettled,example.com/Quiet); "
             "each may have the prefix workers: or control-plane:"
         )
-    return names
+    return entries
 
 
-def _is_required_condition(entry: str) -> bool:
+def _is_valid_condition_entry(entry: str) -> bool:
     """Return whether the entry has the form `TYPE` or `SCOPE:TYPE`."""
     scope, colon, condition_type = entry.rpartition(":")
     if colon and scope not in SCOPES:
@@ -217,6 +220,7 @@ class Parameters(BaseModel):
         "a check fails. Implies acknowledge.",
     )
 
+    # Supplied by the WorkflowTemplate.
     site_values: str = template_field(
         "",
         description="Defaults for empty parameters, as YAML or JSON: Cluster namespace/name -> parameter -> value. "

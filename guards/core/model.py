@@ -10,6 +10,9 @@ Start at `Snapshot`, near the end. It holds the other classes:
 
 A reason or message is empty if its state does not apply, so a rule can both test it and quote it. `Ready` is the status
 of any condition: TRUE, FALSE or UNKNOWN.
+
+In enforce mode, an admission policy (the gate) rejects the removal of a machine until the run grants a permit for it.
+In watch mode, there is no gate.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -202,12 +205,12 @@ class Machine(MachineFacts):
     @property
     def maintenance_annotations(self) -> tuple[str, ...]:
         """The annotations with which an operator has asked to leave this machine alone."""
-        marks = []
+        annotations = []
         if self.skips_remediation:
-            marks.append(SKIP_REMEDIATION)
+            annotations.append(SKIP_REMEDIATION)
         if self.paused:
-            marks.append(PAUSED_ANNOTATION)
-        return tuple(marks)
+            annotations.append(PAUSED_ANNOTATION)
+        return tuple(annotations)
 
 
 @dataclass(frozen=True, slots=True)
@@ -417,6 +420,7 @@ class ClusterFacts:
     control_plane_replicas: int | None = None
     """The control plane's desired replica count according to the Cluster's status, or None if it is not reported."""
     control_plane_updated_count: int | None = None
+    """The number of up-to-date control-plane machines, or None if it is not reported."""
 
     @property
     def hold_annotation(self) -> str | None:

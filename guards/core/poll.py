@@ -76,14 +76,14 @@ class Poll(Memoizing):
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        blocked = [pool for pool in self.pools if pool.is_paused or pool.unsupported_strategy_reason]
-        blocked_workers = tuple(pool for pool in blocked if pool.scope is Scope.WORKERS)
-        unblocked = [pool for pool in self.pools if pool not in blocked]
+        blocked_pools = [pool for pool in self.pools if pool.is_paused or pool.unsupported_strategy_reason]
+        blocked_worker_pools = tuple(pool for pool in blocked_pools if pool.scope is Scope.WORKERS)
+        other_pools = [pool for pool in self.pools if pool not in blocked_pools]
 
-        are_others_finished = all(_is_finished(self.snapshot, pool) for pool in unblocked)
+        are_others_finished = all(_is_finished(self.snapshot, pool) for pool in other_pools)
         if are_others_finished:
-            return tuple(pool for pool in blocked_workers if _is_finished(self.snapshot, pool))
-        return blocked_workers
+            return tuple(pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool))
+        return blocked_worker_pools
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
@@ -91,11 +91,11 @@ class Poll(Memoizing):
 
         A paused worker pool blocks the run only when it needs a rollout and no other pool can make progress.
         """
-        skipped: set[str] = set()
+        skipped_objects: set[str] = set()
         for pool in self.skipped_pools:
-            skipped.update(pool.paused_object_names)
-            skipped.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in_pool(pool))
-        return tuple(reference for reference in self.paused_objects if reference not in skipped)
+            skipped_objects.update(pool.paused_object_names)
+            skipped_objects.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in_pool(pool))
+        return tuple(reference for reference in self.paused_objects if reference not in skipped_objects)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
         """Return how long the rollout of `scope` may go without progress."""
@@ -180,14 +180,14 @@ def is_past_min_ready(machine: Machine) -> bool:
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine could be a successor on its way up, which an outdated machine is not."""
+    """Return whether the machine is up to date and so new that it may still be booting."""
     return not machine.outdated_reasons and is_recently_created(machine, poll)
 
 
 def is_recently_created(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is alive and younger than the progress timeout.
+    """Return whether the machine is younger than the progress timeout, not counting its wait for a host.
 
-    False if its Node has been deleted or its kubelet has stopped reporting.
+    False at any age if its Node has been deleted or its kubelet has stopped reporting, since that is no slow start.
     """
     if machine.node_name and machine.is_kubelet_unresponsive:
         return False

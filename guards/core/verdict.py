@@ -84,7 +84,7 @@ class Finding:
 class Wait:
     """An intentional delay, such as soak time or an approval, that postpones a permit or the end of a step.
 
-    guards.core.gate.waits determines which delays apply.
+    guards.core.gate.waits determines which delays apply. `stored_as` gives the key of a field in stored JSON.
     """
 
     rule: RuleId
@@ -130,7 +130,7 @@ class Wait:
 
     @property
     def suspension_key(self) -> str:
-        """The `key` that the Workflow stores: what an approval is for, or else the rule."""
+        """The ID that a suspended Workflow stores: the rule for a timed wait, or `key` for an approval."""
         return f"{RULE_KEY_PREFIX}{self.rule}" if self.until else self.key
 
     @property
@@ -144,7 +144,7 @@ class Wait:
             status = f"{self.delayed_machines_text} is held"
         return Finding(self.rule, f"{status}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
 
-    # Programs can read a wait from `Result.suspension`, so the released names of these fields still work.
+    # Former field names, kept for programs that read `Result.suspension`.
     seen = property(lambda wait: wait.detail)
     before = property(lambda wait: wait.delayed_machines_text)
     about = property(lambda wait: wait.awaited_description)
@@ -214,7 +214,7 @@ class Verdict:
         return replace(self, exit=code, message=sentences.format_failure(causes), causes=causes, suspending_wait=None)
 
     def with_findings(self, *more: Finding) -> "Verdict":
-        """Return the verdict that ends a step with further findings in its status message."""
+        """Return a copy with more findings in its status message. Meant for a verdict that ends the step."""
         code = self.exit or Exit.DONE
         result = Result(code, self.message, causes=self.causes).adding(*more)
         return replace(self, message=result.sentence, causes=result.causes)
@@ -259,7 +259,7 @@ class Result:
 
     @property
     def is_stop(self) -> bool:
-        """Whether a person has ended the run. The exit code does not tell."""
+        """Whether an operator stopped the run, which the exit code does not distinguish from a failure."""
         return bool(self.causes) and self.causes[0].rule == "stopped"
 
     @property
@@ -280,7 +280,7 @@ class Result:
         return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)
 
     def noting(self, *notes: str) -> "Result":
-        """Return the result with the notes that are not empty in its status message."""
+        """Return a copy with the notes appended to its status message. Empty notes are ignored."""
         findings = [Finding(_NO_RULE, note) for note in notes if note]
         return self.adding(*findings)
 

@@ -1,7 +1,9 @@
-"""Translate the controller's metrics into the rows of its REST API.
+"""Translate the LINSTOR controller's Prometheus metrics into the objects (rows) that its REST API would return.
 
 With `apiTLS`, the API needs a client certificate, which the API server's proxy cannot present. `/metrics` stays on
-plain HTTP. It has no flags, connections, snapshots or settings.
+plain HTTP. It has no flags, connections, snapshots or settings, so the settings are read from Kubernetes objects.
+
+A resource is the storage behind one PersistentVolume. A `ResourceRow` is its replica on one node.
 
 The metric names are documented by LINSTOR, except for `linstor_resource_definition_resource_count`. The numeric states
 are explained in the HELP lines of the response. The label names are those of LINSTOR 1.26 to 1.33.
@@ -46,24 +48,26 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
 
     `class_names` has the StorageClass of each resource that has a PersistentVolume.
     """
-    classes = declared.read_storage_classes(client)
+    class_by_name = declared.read_storage_classes(client)
     class_by_resource: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
-        class_by_resource[resource] = classes.get(name, StorageClass())
+        class_by_resource[resource] = class_by_name.get(name, StorageClass())
     controller_properties = declared.read_controller_properties(client)
 
     body = controller.fetch(client, namespace, _METRICS_PATH)
     try:
         samples = parse_samples(body.decode())
         pools = _build_pool_rows(samples)
-        resources = _build_resource_rows(samples, pools, class_by_resource)
-        groups = _build_group_rows(samples, resources, class_by_resource)
+        replicas = _build_replica_rows(samples, pools, class_by_resource)
+        group_by_resource = _build_group_rows(samples, replicas, class_by_resource)
         return Listing(
             nodes=_build_node_rows(samples),
             pools=pools,
-            resources=resources,
-            definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
-            group_by_definition=groups,
+            resources=replicas,
+            definitions=[
+                DefinitionRow(name=name, resource_group_name=group.name) for name, group in group_by_resource.items()
+            ],
+            group_by_definition=group_by_resource,
             controller_properties=controller_properties,
         )
     except (KeyError, ValueError):  # the error would quote the response
@@ -82,25 +86,27 @@ def _build_node_rows(samples: Samples) -> list[NodeRow]:
 
 def _build_pool_rows(samples: Samples) -> list[PoolRow]:
     label_names = "node", "storage_pool", "driver"
-    free = values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
-    errors = values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
-    totals = values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
+    free_bytes = values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
+    error_counts = values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
+    total_bytes = values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
 
     rows = []
-    for key, total in totals.items():
-        node, name, driver = key
+    for labels, total in total_bytes.items():
+        node, name, driver = labels
         row = PoolRow(
             storage_pool_name=name,
             node_name=node,
             provider_kind=driver,
-            total_capacity=None if errors.get(key) else _bytes_to_kib(total),  # a pool without capacity is not usable
-            free_capacity=_bytes_to_kib(free.get(key)),
+            total_capacity=None
+            if error_counts.get(labels)
+            else _bytes_to_kib(total),  # a pool without capacity is not usable
+            free_capacity=_bytes_to_kib(free_bytes.get(labels)),
         )
         rows.append(row)
     return rows
 
 
-def _build_resource_rows(
+def _build_replica_rows(
     samples: Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
 ) -> list[ResourceRow]:
     """Return a row for each replica, by grouping the volume samples by resource and node."""
@@ -109,27 +115,25 @@ def _build_resource_rows(
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
 
     volumes_by_replica = defaultdict(list)
-    for key, state in values_by_labels(samples, "linstor_volume_state", *label_names).items():
-        resource, node, number, pool = key
+    for labels, state in values_by_labels(samples, "linstor_volume_state", *label_names).items():
+        resource, node, number, pool = labels
         volume = _VolumeMetrics(
             number=int(number),
             pool_name=pool,
             state=state,
-            allocated_kib=_bytes_to_kib(allocated.get(key)),
+            allocated_kib=_bytes_to_kib(allocated.get(labels)),
             # A node that is offline reports no state, so only the pool shows that its replica has no disk.
             has_disk=state != _DISKLESS_BY_DESIGN and (node, pool) not in diskless_pools,
         )
         volumes_by_replica[resource, node].append(volume)
 
     return [
-        _build_resource_row(resource, node, volumes, class_by_resource[resource])
+        _build_replica_row(resource, node, volumes, class_by_resource[resource])
         for (resource, node), volumes in volumes_by_replica.items()
     ]
 
 
-def _build_resource_row(
-    name: str, node: str, volumes: list[_VolumeMetrics], storage_class: StorageClass
-) -> ResourceRow:
+def _build_replica_row(name: str, node: str, volumes: list[_VolumeMetrics], storage_class: StorageClass) -> ResourceRow:
     """Return one replica, from the JSON that `/v1/view/resources` would have for it."""
     volume_rows = [
         {
@@ -151,26 +155,26 @@ def _build_resource_row(
 
 
 def _build_group_rows(
-    samples: Samples, resources: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
+    samples: Samples, replicas: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
 ) -> dict[str, GroupRow]:
     """Return the group of each resource, with the settings of its StorageClass."""
     group_names = {}
     for labels, _ in samples["linstor_resource_definition_resource_count"]:
         group_names[labels["name"]] = labels["resource_group"]
 
-    groups = {}
-    for resource in resources:
-        storage_class = class_by_resource[resource.name]
+    group_by_resource = {}
+    for replica in replicas:
+        storage_class = class_by_resource[replica.name]
         row = {
-            "name": group_names.get(resource.name, "GROUP"),  # a placeholder suffices for the suggested commands
+            "name": group_names.get(replica.name, "GROUP"),  # a placeholder suffices for the suggested commands
             "props": storage_class.properties,
             "select_filter": {
                 "place_count": storage_class.replica_count,
                 "storage_pool_list": list(storage_class.pool_names),
             },
         }
-        groups[resource.name] = GroupRow.model_validate(row)
-    return groups
+        group_by_resource[replica.name] = GroupRow.model_validate(row)
+    return group_by_resource
 
 
 def _bytes_to_kib(size: float | None) -> int | None:

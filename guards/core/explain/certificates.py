@@ -1,7 +1,8 @@
-"""When the certificates of a held control plane expire, and whether the rollout replaces its machines before that.
+"""Warn if a control plane's certificates may expire before the rollout has replaced its machines.
 
-Cluster API renews the certificates of a kubeadm control plane by replacing its machines, so every hold delays that.
-Nothing here lifts a hold: only an operator can weigh it against the date.
+Cluster API renews the certificates of a kubeadm control plane by replacing its machines (a rotation). The rotation is
+"held" while it is paused or needs permits from a run. This module only reports the risk and leaves the decision to the
+operator.
 """
 
 from dataclasses import dataclass
@@ -32,7 +33,7 @@ class CertificateRotation:
     is_due: bool
     """Whether the expiry is near enough to report. In an ordinary upgrade, it is usually months away."""
     is_late: bool
-    """Whether a machine would be replaced too late, even if only the windows and the timed waits held it."""
+    """Whether a machine would be replaced too late, given only the maintenance windows and the timed waits."""
     message: str
     """The status message, such as "the certificates of cp-1 expire at ... unless it is replaced"."""
 
@@ -41,11 +42,11 @@ def find_held_rotation(poll: Poll) -> CertificateRotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
     snapshot = poll.snapshot
     # Without its RolloutPermit, the admission policy rejects every removal.
-    lacks_permits = snapshot.gate is not None and bool(snapshot.gate.not_found_message)
+    is_rollout_permit_missing = snapshot.gate is not None and bool(snapshot.gate.not_found_message)
     for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if not any(machine.certificates_expire_at for machine in snapshot.machines_in_pool(pool)):
             continue
-        if is_pool_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
+        if is_pool_held(snapshot, pool) or is_rollout_permit_missing or is_paused(poll, pool):
             return _build_rotation(poll, pool)
     return None
 
@@ -69,18 +70,20 @@ def _build_rotation(poll: Poll, pool: Pool) -> CertificateRotation | None:
     expires_at = min(expiry_by_name.values())
     name = min(name for name, expiry in expiry_by_name.items() if expiry == expires_at)
     if expires_at <= now:
-        text = f"the certificates of {name} expired at {_format_time(expires_at)}"
-        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=text)
+        message = f"the certificates of {name} expired at {_format_time(expires_at)}"
+        return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=message)
 
-    text = f"the certificates of {name} expire at {_format_time(expires_at)}"
+    message = f"the certificates of {name} expire at {_format_time(expires_at)}"
     # The windows and the timed waits apply only to a pool that the gate holds.
     if is_pool_held(poll.snapshot, pool):
-        reason = _why_late(poll, pool, machines)
-        if reason:
-            return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=f"{text}; {reason}")
+        late_reason = _why_late(poll, pool, machines)
+        if late_reason:
+            return CertificateRotation(pool, expires_at, is_due=True, is_late=True, message=f"{message}; {late_reason}")
 
     is_due = expires_at - now < max(pool.cert_rotation_lead_time, CERTIFICATE_NOTICE_PERIOD)
-    return CertificateRotation(pool, expires_at, is_due=is_due, is_late=False, message=f"{text} unless it is replaced")
+    return CertificateRotation(
+        pool, expires_at, is_due=is_due, is_late=False, message=f"{message} unless it is replaced"
+    )
 
 
 def _machines_to_replace(poll: Poll, pool: Pool) -> list[Machine]:
@@ -107,17 +110,17 @@ def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
         if wait.until and wait.pool == pool.reference:
             next_start_at = max(next_start_at, wait.until)
 
-    pause_between = max(canary_settings(poll, pool).soak, longest_stable_for(poll, pool))
+    delay_between_machines = max(canary_settings(poll, pool).soak, longest_stable_for(poll, pool))
     for machine in machines:
         start = earliest_start(poll, pool, next_start_at)
         if start is None:
-            return ""  # the run fails with `no-window`, and that message has the date
+            return ""  # no maintenance window fits; the `no-window` failure already reports the expiry
         end = start + required_window_time(poll, pool)
         # Leave a margin: an unplanned wait, such as a failing check, is reported only after `WAIT_OVERDUE_AFTER`.
         if machine.certificates_expire_at and end + WAIT_OVERDUE_AFTER > machine.certificates_expire_at:
             # Only the day is shown, so that the text does not change at every poll.
             return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
-        next_start_at = end + pause_between
+        next_start_at = end + delay_between_machines
     return ""
 
 

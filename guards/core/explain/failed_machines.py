@@ -51,6 +51,7 @@ def find_failed_machines(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator
 
 
 def _may_have_last_copy(poll: Poll, machine: Machine, *, is_outage: bool) -> bool:
+    """Return whether the machine may have data that no other has, because of an earlier outage or the current one."""
     if machine in recorded_last_copies(poll):
         return True
     return is_outage and not holds_no_data(poll, machine)
@@ -59,9 +60,9 @@ def _may_have_last_copy(poll: Poll, machine: Machine, *, is_outage: bool) -> boo
 def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are down, except those that are starting, leaving, or surplus without a Node."""
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    hosted = [machine for machine in machines if not never_had_a_node(machine)]
-    if len(hosted) >= pool.replicas:  # the pool is complete without the machines that never had a Node
-        machines = hosted
+    joined = [machine for machine in machines if not never_had_a_node(machine)]
+    if len(joined) >= pool.replicas:  # the pool is complete without the machines that never had a Node
+        machines = joined
     down = [machine for machine in machines if not machine.is_leaving_etcd and is_down(machine, poll)]
     return [machine for machine in down if not is_starting(poll, machine)]
 
@@ -72,33 +73,33 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
     The remedies suggest a new run with the parameters of `poll`.
     """
     pool, machine = failure.pool, failure.machine
-    submit = commands.submit_for_pool(poll, pool, acknowledge=True)
+    submit_command = commands.submit_for_pool(poll, pool, acknowledge=True)
     yield commands.repair_remedy(poll, machine)
 
     # A machine that still waits for its bootstrap data would not be helped by another host.
     has_host = bool(machine.node_name) or machine.has_host
     if not has_host and not machine.awaits_bootstrap_data:
-        yield new_run_remedy(submit, Step(f"{machine.name} waits for a host, so add one"))
+        yield new_run_remedy(submit_command, Step(f"{machine.name} waits for a host, so add one"))
 
         machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
-            loss = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
-            yield new_run_remedy(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
+            risk = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
+            yield new_run_remedy(submit_command, *_scale_down_steps(poll, pool, machine), loss=risk)
 
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
-        yield new_run_remedy(submit, Step(f"if the spec is at fault, {revert}"))
+        yield new_run_remedy(submit_command, Step(f"if the spec is at fault, {revert}"))
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the pool's current spec could be why the machine is down.
 
-    The spec is not suspected if the machine has completed its start, and another machine is available with the same
-    spec.
+    The spec is suspected if the machine never came into service, if the replacement that created it is incomplete, or
+    if no machine with that spec is available.
     """
     if holds_no_data(poll, machine) or not machine.node_name:
         return True
-    if any(record.successor_name == machine.name for record in open_replacements(poll)):
+    if any(replacement.successor_name == machine.name for replacement in open_replacements(poll)):
         return True
     return not any(is_available(peer) and not peer.outdated_reasons for peer in poll.snapshot.machines_in_pool(pool))
 
@@ -106,18 +107,18 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
 def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
     """Return the steps that scale the pool down by one without taking a worker with data."""
     condition = f"if the host of {hostless.name} is lost"
-    scale = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git"
+    scaling_text = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git"
     at_risk = _workers_at_risk(poll, pool, hostless)
     if not at_risk:
-        return [Step(f"{condition}, {scale}")]
+        return [Step(f"{condition}, {scaling_text}")]
 
-    text = f"{condition}, mark it, or a scale-down may take a worker with data ({join_machine_names(at_risk)})"
+    marking_text = f"{condition}, mark it, or a scale-down may take a worker with data ({join_machine_names(at_risk)})"
     # The steps share their text, because they are one instruction with several commands.
-    marks = [Step(text, commands.mark_for_deletion(poll, hostless.name))]
+    marking_steps = [Step(marking_text, commands.mark_for_deletion(poll, hostless.name))]
     for worker in at_risk:
         if worker.has_delete_annotation:
-            marks.append(Step(text, commands.unmark_for_deletion(poll, worker.name)))
-    return [*marks, Step(scale)]
+            marking_steps.append(Step(marking_text, commands.unmark_for_deletion(poll, worker.name)))
+    return [*marking_steps, Step(scaling_text)]
 
 
 def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
@@ -137,7 +138,7 @@ def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]
 
 
 def wipe_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
-    """Yield how to replace a machine whose Node has failed. The gate does not hold a manual delete."""
+    """Yield how to delete a failed machine by hand, which wipes it and needs no permit."""
     pool, machine = failure.pool, failure.machine
     condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
     if pool.scope is Scope.CONTROL_PLANE:

@@ -28,7 +28,7 @@ from guards.shared.remedies import Risk, multi_command_remedy
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
     """Yield manual repair instructions for broken machines that no controller removes by itself."""
     for finding in find_blocked_repairs(poll):
-        # A repair run's own holds ask for the marks that it needs, and another mark could get it refused.
+        # A repair run reports by itself which machines to mark. Marking another one could get the run refused.
         if poll.parameters.repair and finding.rule == "delete-machine":
             continue
         yield finding
@@ -42,6 +42,7 @@ def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
     """Yield instructions for the unavailable machines that stay until an operator marks or deletes them."""
     for pool_plan in plan(poll):
         yield from _pool_repair_findings(poll, pool_plan)
+    # These control-plane machines had a permit, which their provider did not use.
     for machine in passed_over_members(poll):
         condition = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
         yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
@@ -71,7 +72,10 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan) -> Iterator[Findi
 
 
 def _is_unattended_failure(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether the machine has failed or never joined, and nobody is dealing with it."""
+    """Return whether the machine has failed or never joined, and needs an operator.
+
+    It needs none if it is under maintenance, is already leaving etcd, or is being remediated by its provider.
+    """
     if machine.maintenance_annotations:
         return False
     never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node_name and is_down(machine, poll)
@@ -101,7 +105,7 @@ def _already_goes_first(poll: Poll, pool_plan: PoolGatePlan, machine: Machine) -
     if not machine.machine_set_uid:
         return False
     siblings = sibling_machines(poll, pool_plan.pool, machine)
-    healthy = [peer for peer in siblings if classify_loss(poll, peer) is Loss.HEALTHY]
+    healthy = [sibling for sibling in siblings if classify_loss(poll, sibling) is Loss.HEALTHY]
     return count_deleted_first(poll.snapshot, pool_plan.pool, [machine, *healthy], {machine.uid}) > 0
 
 
@@ -113,21 +117,22 @@ def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
 
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     """Return the advice to move the `delete-machine` annotation from any healthy sibling to this failed machine."""
-    steps = []
-    for peer in sibling_machines(poll, pool, machine):
-        if peer.has_delete_annotation and is_available(peer):
-            steps.append(commands.unmark_for_deletion(poll, peer.name))
-    if not machine.has_delete_annotation or not steps:  # the remedy needs at least one command
-        steps.append(commands.mark_for_deletion(poll, machine.name))
+    marking_commands = []
+    for sibling in sibling_machines(poll, pool, machine):
+        if sibling.has_delete_annotation and is_available(sibling):
+            marking_commands.append(commands.unmark_for_deletion(poll, sibling.name))
+    if not machine.has_delete_annotation or not marking_commands:  # the remedy needs at least one command
+        marking_commands.append(commands.mark_for_deletion(poll, machine.name))
 
-    mark = multi_command_remedy(f"if {machine.name} does not recover, make it go first", steps)
+    remedy = multi_command_remedy(f"if {machine.name} does not recover, make it go first", marking_commands)
     if machine.node_name:  # the mark leads to its wipe, and it may have the last copy of some data
-        mark = replace(mark, loss=Risk.DATA)
+        remedy = replace(remedy, loss=Risk.DATA)
     text = "is unavailable, but the controller may remove a healthy machine first"
-    return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(mark,))
+    return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(remedy,))
 
 
 def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
+    """Return the advice to delete the Machine by hand. `condition` says when, as in "if cp-1 does not recover"."""
     return Finding(
         "manual-delete",
         cause,
@@ -137,7 +142,7 @@ def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -
 
 
 def _last_copy_note(poll: Poll) -> str:
-    """Return a warning to append if a check of the control plane fails. Empty otherwise."""
+    """Return a warning that a delete may lose data, if a health check of the control plane fails. Empty otherwise."""
     reasons = []
     for check in checks_for_pools(poll, [Scope.CONTROL_PLANE]):
         wait = find_check_wait(poll, check, after=None, occasion="")

@@ -23,7 +23,10 @@ _EVERY_POOL = ""
 
 
 def unused_name_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield why a named machine stays, for a repair run or for a run that has nothing to roll out."""
+    """Yield a finding for each machine in `repairMachines` that the run will not replace.
+
+    Call it only for a repair run, which replaces unavailable machines, or for a run with nothing to roll out.
+    """
     for name in poll.parameters.repair_machines:
         if reason := _why_not_replaced(poll, name):
             yield Finding("no-effect", f"naming {name} has no effect: {reason}")
@@ -49,7 +52,10 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
 
 
 def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield the settings for a MachineDeployment that does not exist. Hooks for one fail the run instead."""
+    """Yield a finding for each setting that names a MachineDeployment that does not exist.
+
+    Settings name a pool by its key, such as `workers/gpu`. Hooks are left out: there, an unknown pool fails the run.
+    """
     parameters = poll.parameters
     if not parameters.enforce:
         return
@@ -59,24 +65,25 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
     known_keys.update(parameters.exempt)  # the snapshot omits exempt pools
 
     worker_order_keys = [pool_key(Scope.WORKERS, name) for name in parameters.worker_order]
-    keys_by_effect = {
+    keys_by_consequence = {
         "its place in the worker order has no effect": worker_order_keys,
         "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
         "its checks apply to all pools": [check.pool for check in decode_checks(parameters.checks)],
     }
 
     worker_pool_names = [pool.name for pool in poll.snapshot.pools_in_scope(Scope.WORKERS)]
-    for effect, keys in keys_by_effect.items():
+    for consequence, keys in keys_by_consequence.items():
         unknown_keys = set(keys) - known_keys
         for key in sorted(unknown_keys):
             name = pool_name(key)
             hint = did_you_mean(name, worker_pool_names)
-            yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {effect}{hint}")
+            yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {consequence}{hint}")
 
 
 def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each waiver `RULE/NAME` whose name matches no outcome of that rule.
 
+    A waiver tells the run to ignore a precondition (RULE) that one object (NAME) fails.
     Rules that were not evaluated at this poll are skipped.
     """
     if not poll.parameters.waive or not pools_to_replace(poll.snapshot):
@@ -94,11 +101,11 @@ def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
         if rule not in evaluated_rules:
             continue
 
-        names = [outcome.object_name for outcome in outcomes if outcome.rule == rule]
-        hint = did_you_mean(name, names)
+        object_names = [outcome.object_name for outcome in outcomes if outcome.rule == rule]
+        typo_hint = did_you_mean(name, object_names)
         # A wildcard may match nothing for now, because it covers temporary objects, such as the PodDisruptionBudgets of
         # a storage system.
-        if "*" in name and not hint:
+        if "*" in name and not typo_hint:
             continue
-        if not any(is_waived([waiver], rule, outcome_name) for outcome_name in names):
-            yield Finding("no-effect", f"the waiver {waiver} matches no unmet precondition now{hint}")
+        if not any(is_waived([waiver], rule, object_name) for object_name in object_names):
+            yield Finding("no-effect", f"the waiver {waiver} matches no unmet precondition now{typo_hint}")

@@ -2,6 +2,9 @@
 
 For example, if a health check has been failing since the last replacement, the operator can fix what the check
 reports, retry the successor, or as a last resort skip the wait.
+
+A replacement is open until its new machine (the successor) has passed its checks and hooks. A wait delays either the
+completion of a replacement, which a skip ends, or the next removal, which an override of the gate lets through.
 """
 
 from collections.abc import Iterator
@@ -22,7 +25,7 @@ from guards.core.verdict import Wait
 from guards.shared.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
 from guards.shared.rules import look_up_rule
 
-_MAX_RECORDS_IN_WARNING = 2
+_MAX_REPLACEMENTS_IN_WARNING = 2
 """For how many open replacements the override's warning lists what would be skipped."""
 
 
@@ -37,9 +40,9 @@ def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     # otherwise a way to skip the wait.
     needs_further_remedy = refers_to_explain and not retries
     if needs_further_remedy or not own_remedies:
-        started_records = [record for record in open_replacements(poll) if record.removal_started_at]
-        remedies += _skip_remedies(poll, wait, started_records)
-        remedies += _override_remedies(poll, wait, started_records)
+        started = [replacement for replacement in open_replacements(poll) if replacement.removal_started_at]
+        remedies += _skip_remedies(poll, wait, started)
+        remedies += _override_remedies(poll, wait, started)
     return sort_by_risk(remedies)
 
 
@@ -54,12 +57,12 @@ def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 def _suspected_replacements(poll: Poll, wait: Wait) -> list[Replacement]:
     """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
     if is_failing_check(wait):
-        records = list(open_replacements(poll))
+        replacements = list(open_replacements(poll))
         if wait.rule == "check":  # a replacement that awaits only workloads has passed its checks
-            return [record for record in records if not record.awaits_only_workloads]
-        return records
+            return [replacement for replacement in replacements if not replacement.awaits_only_workloads]
+        return replacements
     if wait.rule == "hook":
-        return [record for record in open_replacements(poll) if are_after_hooks_due(poll, record)]
+        return [replacement for replacement in open_replacements(poll) if are_after_hooks_due(poll, replacement)]
     return []
 
 
@@ -79,30 +82,30 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     return fix_hooks, fix_cluster
 
 
-def _skip_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
+def _skip_remedies(poll: Poll, wait: Wait, started: list[Replacement]) -> Iterator[Remedy]:
     """Yield the remedies that skip what an open replacement still waits for."""
     delays_completion = not wait.delayed_machines_text  # otherwise it delays a removal
-    for record in started_records:
-        if delays_completion and pool_reference(poll, record) == wait.pool:
-            yield from skip_or_close_remedies(poll, record)
-        elif wait.rule == "hook" and are_after_hooks_due(poll, record):
-            yield from skip_hooks_remedies(poll, record)
+    for replacement in started:
+        if delays_completion and pool_reference(poll, replacement) == wait.pool:
+            yield from skip_or_close_remedies(poll, replacement)
+        elif wait.rule == "hook" and are_after_hooks_due(poll, replacement):
+            yield from skip_hooks_remedies(poll, replacement)
 
 
-def _override_remedies(poll: Poll, wait: Wait, started_records: list[Replacement]) -> Iterator[Remedy]:
+def _override_remedies(poll: Poll, wait: Wait, started: list[Replacement]) -> Iterator[Remedy]:
     """Yield the override that lets the delayed removal through the gate."""
-    held_machines = _held_machines(poll, wait)
-    if not held_machines:
+    delayed_machines = _find_delayed_machines(poll, wait)
+    if not delayed_machines:
         return
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.delayed_machines_text}"
-    for record in started_records[:_MAX_RECORDS_IN_WARNING]:
-        text += f", and {record.skip_warning_message}"
-    override = commands.override_remedy(poll, held_machines[0], text)
-    yield from overrides_unless_last_copy(poll, held_machines, override)
+    for replacement in started[:_MAX_REPLACEMENTS_IN_WARNING]:
+        text += f", and {replacement.skip_warning_message}"
+    override = commands.override_remedy(poll, delayed_machines[0], text)
+    yield from overrides_unless_last_copy(poll, delayed_machines, override)
 
 
-def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
-    """Return the machines whose removal the wait precedes."""
+def _find_delayed_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
+    """Return the machines whose removal the wait delays. The wait names them by their removal's key."""
     for pool_plan in plan(poll):
         for removal in pool_plan.removals:
             if removal.key == wait.delayed_machines_text:

@@ -2,8 +2,8 @@
 
 For example: "if the data of w-1 exists elsewhere, make w-1 go first", and then "start a repair run to replace w-1".
 
-The "targets" are the machines that the run is to remove. `last_copies` lists the targets that may hold a last copy,
-and that the command must therefore name with `--machine`.
+The "targets" are the machines that the run is to remove. `last_copy_names` lists those that may have the only copy
+of some data. The operator must accept their loss by naming them with `--machine`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -31,26 +31,27 @@ from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
 
 def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     """Return the remedy that carries out the attempt."""
-    run_poll, scaled_pool = simulate_attempt(poll, attempt)
-    last_copies = run_poll.parameters.repair_machines
+    simulated_poll, scaled_pool = simulate_attempt(poll, attempt)
+    last_copy_names = simulated_poll.parameters.repair_machines
     gets_successor = count_surplus(poll, scaled_pool) <= 0
-    goal = _describe_goal(poll, attempt, last_copies, gets_successor=gets_successor)
-    submit = commands.submit_named_machines(run_poll)
-    instructions = list(_instructions_before_the_run(poll, attempt, last_copies))
-    condition = _describe_condition(poll, attempt, last_copies)
-    risk = _assess_risk(poll, attempt, last_copies)
+    goal = _describe_goal(poll, attempt, last_copy_names, gets_successor=gets_successor)
+    submit_command = commands.submit_named_machines(simulated_poll)
+    instructions = list(_instructions_before_the_run(poll, attempt, last_copy_names))
+    if_clause = _describe_condition(poll, attempt, last_copy_names)
+    risk = _assess_risk(poll, attempt, last_copy_names)
     if not instructions:
-        return new_run_remedy(submit, text=f"{condition}start a repair run to {goal}", loss=risk)
+        return new_run_remedy(submit_command, text=f"{if_clause}start a repair run to {goal}", loss=risk)
 
+    # The "if" clause opens the remedy, so only the first instruction gets it.
     first_instruction, *later_instructions = instructions
-    steps = [Step(condition + step.text, step.command) for step in first_instruction]
+    steps = [Step(if_clause + step.text, step.command) for step in first_instruction]
     for instruction in later_instructions:
         steps += instruction
-    return new_run_remedy(submit, *steps, text=f"start a repair run to {goal}", loss=risk)
+    return new_run_remedy(submit_command, *steps, text=f"start a repair run to {goal}", loss=risk)
 
 
 def _instructions_before_the_run(
-    poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]
+    poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str]
 ) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run.
 
@@ -66,9 +67,9 @@ def _instructions_before_the_run(
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]
     if attempt.replica_delta:
-        yield [Step(_describe_scaling(poll, attempt, last_copies))]
-    for record in attempt.records_to_close:
-        yield [Step(commands.describe_closing(record), commands.close_replacement(poll, record))]
+        yield [Step(_describe_scaling(poll, attempt, last_copy_names))]
+    for replacement in attempt.records_to_close:
+        yield [Step(commands.describe_closing(replacement), commands.close_replacement(poll, replacement))]
 
 
 def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
@@ -81,14 +82,14 @@ def _marking_commands(poll: Poll, attempt: RepairAttempt) -> Iterator[str]:
             yield commands.unmark_for_deletion(poll, machine.name)
 
 
-def _describe_scaling(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
+def _describe_scaling(poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str]) -> str:
     """Return the instruction to change `replicas`, with its reason or a warning."""
     scale = f"set replicas of {attempt.pool} to {attempt.pool.replicas + attempt.replica_delta} in git"
     if not attempt.scales_down:
         return f"{scale} for now, so that Cluster API removes only one machine"
 
     also_down = [machine for machine in down_machines_with_data(poll) if machine not in attempt.targets]
-    if last_copies and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
+    if last_copy_names and also_down and not scale_down_needs_permit(poll.snapshot, attempt.pool):
         names = join_machine_names(also_down)
         return f"{scale}, which may need no permit, and then only your checks protect a last copy on {names}"
     if has_reusable_host(poll, attempt.targets[0]):
@@ -96,7 +97,7 @@ def _describe_scaling(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[
     return scale
 
 
-def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str], *, gets_successor: bool) -> str:
+def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str], *, gets_successor: bool) -> str:
     """Return what the run does to the targets."""
     targets = attempt.targets
     if gets_successor:
@@ -106,7 +107,7 @@ def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str
     else:
         goal = f"remove {join_machine_names(targets)}"
 
-    if not last_copies and holds_no_data(poll, targets[0]):
+    if not last_copy_names and holds_no_data(poll, targets[0]):
         return f"{goal}, which never held data"
     if gets_successor and any(target.is_kubelet_unresponsive for target in targets):  # the host itself may be dead
         hosts = "their hosts" if len(targets) > 1 else "its host"
@@ -114,17 +115,17 @@ def _describe_goal(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str
     return goal
 
 
-def _describe_condition(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> str:
-    """Return what the operator must know to be true, as the start of a sentence."""
+def _describe_condition(poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str]) -> str:
+    """Return what the operator must know to be true, as in "if the checks pass, ". Empty if nothing."""
     target = attempt.targets[0]
     conditions = []
-    lost_machine = _machine_with_lost_host(poll, attempt, last_copies)
+    lost_machine = _machine_with_lost_host(poll, attempt, last_copy_names)
     if lost_machine:
         conditions.append(f"the host of {lost_machine.name} is lost")
-    if last_copies and lost_machine is target:
+    if last_copy_names and lost_machine is target:
         conditions.append("its data exists elsewhere")
-    elif last_copies:
-        conditions.append(f"the data of {', '.join(last_copies)} exists elsewhere")
+    elif last_copy_names:
+        conditions.append(f"the data of {', '.join(last_copy_names)} exists elsewhere")
 
     if checks_for_pools(poll, [pool_key_of(attempt.pool)]) and not holds_no_data(poll, target):
         conditions.append("the checks pass")
@@ -133,23 +134,23 @@ def _describe_condition(poll: Poll, attempt: RepairAttempt, last_copies: Sequenc
     return f"if {' and '.join(conditions)}, "
 
 
-def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> Machine | None:
+def _machine_with_lost_host(poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str]) -> Machine | None:
     """Return the machine whose host the scale-down gives up for good. None if no host is given up."""
     target = attempt.targets[0]
     if not attempt.scales_down or has_reusable_host(poll, target):
         return None
-    if last_copies:
+    if last_copy_names:
         awaiting_host = machines_awaiting_host(poll, attempt.pool)
         if awaiting_host:
             return awaiting_host[0]  # it can take the host that the target frees
     return target
 
 
-def _assess_risk(poll: Poll, attempt: RepairAttempt, last_copies: Sequence[str]) -> Risk:
+def _assess_risk(poll: Poll, attempt: RepairAttempt, last_copy_names: Sequence[str]) -> Risk:
     """Return the worst that the operator can lose by following the attempt."""
-    if last_copies:
+    if last_copy_names:
         return Risk.DATA
-    if any(is_only_data_safeguard(poll, record) for record in attempt.records_to_close):
+    if any(is_only_data_safeguard(poll, replacement) for replacement in attempt.records_to_close):
         return Risk.DATA
     if attempt.records_to_close:
         return Risk.SAFEGUARDS

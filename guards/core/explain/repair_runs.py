@@ -34,32 +34,36 @@ from guards.shared.remedies import Remedy
 def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
     """Yield a remedy for each repair run that would get a permit.
 
-    Closing a replacement discards its safeguards, so that is tried only if no repair run works without it.
+    An unfinished replacement can block the repair. The operator can close it by hand, but that skips its remaining
+    checks and hooks, so it is tried only if nothing else works.
     """
-    run_poll = simulate_next_run(poll, repair=True, repair_after=DOWN_AFTER)
+    simulated_poll = simulate_next_run(poll, repair=True, repair_after=DOWN_AFTER)
     named_machines = poll.parameters.repair_machines
-    failed_records = _failed_replacements(run_poll)
-    attempts = _search_pools(run_poll, named_machines, to_close=())
-    if not attempts and failed_records:
-        attempts = _search_pools(run_poll, named_machines, to_close=failed_records)
+    failed_replacements = _failed_replacements(simulated_poll)
+    attempts = _search_pools(simulated_poll, named_machines, to_close=())
+    if not attempts and failed_replacements:
+        attempts = _search_pools(simulated_poll, named_machines, to_close=failed_replacements)
     for attempt in attempts:
-        yield attempt_as_remedy(run_poll, attempt)
+        yield attempt_as_remedy(simulated_poll, attempt)
 
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
-    """Return the replacements of workers whose successor has failed, and that an operator can close."""
-    failed_names = set()
+    """Return the replacements of workers whose successor has failed, and that an operator can close.
+
+    A replacement can be closed once it is stored in the RolloutPermit and its old machine is gone.
+    """
+    failed_worker_names = set()
     for worker in poll.snapshot.machines_in_scope(Scope.WORKERS):
         if is_down(worker, poll) and not is_starting(poll, worker):
-            failed_names.add(worker.name)
+            failed_worker_names.add(worker.name)
 
-    stored_names = {record.name for record in gate_of(poll.snapshot).records.replacements}
-    failed_records = []
-    for record in open_replacements(poll):
-        is_closable = record.name in stored_names and record.gone_at is not None
-        if is_closable and record.successor_name in failed_names:
-            failed_records.append(record)
-    return tuple(failed_records)
+    stored_names = {replacement.name for replacement in gate_of(poll.snapshot).records.replacements}
+    replacements = []
+    for replacement in open_replacements(poll):
+        is_closable = replacement.name in stored_names and replacement.gone_at is not None
+        if is_closable and replacement.successor_name in failed_worker_names:
+            replacements.append(replacement)
+    return tuple(replacements)
 
 
 def _search_pools(poll: Poll, named_machines: Sequence[str], to_close: tuple[Replacement, ...]) -> list[RepairAttempt]:
@@ -75,9 +79,9 @@ def _search_pools(poll: Poll, named_machines: Sequence[str], to_close: tuple[Rep
 def _search_pool(poll: Poll, attempt: RepairAttempt, named_machines: Sequence[str]) -> list[RepairAttempt]:
     """Return the attempts that work in one pool with the least preparation."""
     down = _repairable_machines(poll, attempt.pool)
-    for variant in _commit_variants(poll, attempt, down):
+    for variant in _spec_change_variants(poll, attempt, down):
         for candidates in target_variants(poll, variant, down, named_machines):
-            if viable_attempts := _attempts_with_a_permit(poll, candidates):
+            if viable_attempts := _select_viable_attempts(poll, candidates):
                 return _without_needless_scaling(poll, viable_attempts)
     return []
 
@@ -93,7 +97,7 @@ def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return machines
 
 
-def _commit_variants(poll: Poll, attempt: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
+def _spec_change_variants(poll: Poll, attempt: RepairAttempt, down: list[Machine]) -> Iterator[RepairAttempt]:
     """Yield `attempt`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
     pool = attempt.pool
     is_rolling_out = any(machine_set.is_outdated and machine_set.replicas for machine_set in pool.machine_sets)
@@ -109,20 +113,20 @@ def _commit_variants(poll: Poll, attempt: RepairAttempt, down: list[Machine]) ->
             yield replace(attempt, replica_delta=surplus, changes_template=True)
 
 
-def _attempts_with_a_permit(poll: Poll, candidates: list[RepairAttempt]) -> list[RepairAttempt]:
+def _select_viable_attempts(poll: Poll, candidates: list[RepairAttempt]) -> list[RepairAttempt]:
     """Return the candidates that would get a permit, with marks on their targets only where they need them."""
     viable_attempts = []
     for candidate in candidates:
         for attempt in (candidate, replace(candidate, marks_targets=True)):
-            run_poll, pool = simulate_attempt(poll, attempt)
-            if would_get_permit(run_poll, pool, attempt.target_names):
+            simulated_poll, pool = simulate_attempt(poll, attempt)
+            if would_get_permit(simulated_poll, pool, attempt.target_names):
                 viable_attempts.append(attempt)
                 break
     return viable_attempts
 
 
 def _without_needless_scaling(poll: Poll, attempts: list[RepairAttempt]) -> list[RepairAttempt]:
-    """Leave out a scale-down that is only a means to remove an empty worker, if another attempt does that directly."""
+    """Drop the temporary scale-downs if a worker without data can be removed without lowering `replicas`."""
     # Machines with and without data are never targeted together, so an attempt's first target stands for all.
     direct_attempts = [attempt for attempt in attempts if not attempt.scales_down]
     if not any(holds_no_data(poll, attempt.targets[0]) for attempt in direct_attempts):

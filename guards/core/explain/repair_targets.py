@@ -1,5 +1,8 @@
 """Choose the failed machines that a repair run could remove, with or without lowering the pool's `replicas`.
 
+A `RepairAttempt` is a proposed repair run. Its `targets` are the machines to remove, and its `replica_delta` is the
+change that the operator makes to `replicas` first.
+
 Machines without data are targeted together, and apart from those with data. Among the latter, the ones that the
 operator has already named with `--machine` (`named_machines`) are preferred.
 """
@@ -32,20 +35,20 @@ def target_variants(
     waiting for a host. If none is pending, one attempt replaces both machines, and the new scale-downs are offered
     alongside it.
     """
-    empty = tuple(machine for machine in down if holds_no_data(poll, machine))
-    with_data = [machine for machine in down if machine not in empty]
+    without_data = tuple(machine for machine in down if holds_no_data(poll, machine))
+    with_data = [machine for machine in down if machine not in without_data]
     with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
-    scale_downs = _new_scale_downs(poll, attempt, empty, with_data)
+    scale_downs = _new_scale_downs(poll, attempt, without_data, with_data)
 
     # A scale-down is pending if the pool has more machines than replicas, even after the attempt's change to them.
     if count_surplus(poll, attempt.pool) > attempt.replica_delta:
-        yield _attempts_for_targets(attempt, [empty, *_scale_down_targets(with_data, named_machines)])
+        yield _attempts_for_targets(attempt, [without_data, *_pending_scale_down_targets(with_data, named_machines)])
         if machines_awaiting_host(poll, attempt.pool):
             yield scale_downs
     else:
-        empty_and_outdated = tuple(machine for machine in empty if machine.outdated_reasons)
+        outdated_without_data = tuple(machine for machine in without_data if machine.outdated_reasons)
         replaceable = _replacement_targets(attempt, with_data, named_machines)
-        yield _attempts_for_targets(attempt, [empty_and_outdated, replaceable]) + scale_downs
+        yield _attempts_for_targets(attempt, [outdated_without_data, replaceable]) + scale_downs
 
 
 def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:
@@ -54,17 +57,17 @@ def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tup
 
 
 def _new_scale_downs(
-    poll: Poll, attempt: RepairAttempt, empty: _Targets, with_data: list[Machine]
+    poll: Poll, attempt: RepairAttempt, without_data: _Targets, with_data: list[Machine]
 ) -> list[RepairAttempt]:
-    """Return the attempts that lower `replicas` by one: for the empty machines together, and for others one by one."""
+    """Return attempts that lower `replicas` by one: one for all machines without data, and one per other machine."""
     if attempt.replica_delta or not _may_shrink(poll, attempt.pool):
         return []
 
     # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
-    lacks_a_host = bool(machines_awaiting_host(poll, attempt.pool))
-    groups = [empty]
+    is_host_awaited = bool(machines_awaiting_host(poll, attempt.pool))
+    groups = [without_data]
     for machine in with_data[:MAX_OFFERS]:
-        if machine.is_kubelet_unresponsive or lacks_a_host:
+        if machine.is_kubelet_unresponsive or is_host_awaited:
             groups.append((machine,))
     return _attempts_for_targets(replace(attempt, replica_delta=-1), groups)
 
@@ -85,8 +88,11 @@ def _may_shrink(poll: Poll, pool: Pool) -> bool:
     return all(machine_set.is_outdated or machine_set.replicas < pool.replicas for machine_set in pool.machine_sets)
 
 
-def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str]) -> list[_Targets]:
-    """Return the alternatives for a scale-down. It gives up a host, so the operator must choose which."""
+def _pending_scale_down_targets(with_data: list[Machine], named_machines: Sequence[str]) -> list[_Targets]:
+    """Return the alternative targets of a pending scale-down, for the operator to choose from.
+
+    The machines that the operator has already named or annotated come first, followed by single machines.
+    """
     chosen = tuple(machine for machine in with_data if machine.name in named_machines)
     if not chosen:
         chosen = tuple(machine for machine in with_data if machine.has_delete_annotation)

@@ -40,23 +40,23 @@ class RetryPreparation:
 
 def prepare_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> RetryPreparation:
     """Return the steps after which Cluster API asks to remove the successor."""
-    prerequisites = _find_prerequisites(poll, pool, successor)
-    commits = prerequisites.commits + _other_commits(poll, pool, successor)
+    revert = _plan_revert(poll, pool, successor)
+    commits = revert.commits + _commits_against_side_effects(poll, pool, successor)
     steps = _spec_change_steps(poll, pool, commits) + _marking_steps(poll, record, pool, successor)
-    if prerequisites.needs_shutdown:
+    if revert.needs_shutdown:
         steps.append(_shutdown_step(poll, successor))
-    return RetryPreparation(steps, needs_commit=bool(commits), needs_shutdown=prerequisites.needs_shutdown)
+    return RetryPreparation(steps, needs_commit=bool(commits), needs_shutdown=revert.needs_shutdown)
 
 
-class _Prerequisites(NamedTuple):
-    """What the operator must do before Cluster API asks to remove the successor."""
+class _RevertPlan(NamedTuple):
+    """How to undo the faulty change (step 1), and whether the successor must also be taken down (step 3)."""
 
     commits: list[str]
     """The changes to make in git, each worded as an instruction."""
     needs_shutdown: bool
 
 
-def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequisites:
+def _plan_revert(poll: Poll, pool: Pool, successor: Machine) -> _RevertPlan:
     """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
     older_sets = _older_sets(pool, successor)
     commits = []
@@ -67,15 +67,15 @@ def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequi
         another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
 
     if not another_goes_first or is_down(successor, poll):
-        return _Prerequisites(commits, needs_shutdown=False)
+        return _RevertPlan(commits, needs_shutdown=False)
 
     # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
-    if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
+    if len(older_sets) == 1 and _can_revert_to(poll, pool, older_sets[0]):
         values = " and ".join(older_sets[0].outdated_template_values)
         if not values:  # the template is unchanged
             values = "its earlier rollout.after"
-        return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
-    return _Prerequisites(commits, needs_shutdown=True)
+        return _RevertPlan([f"revert {pool} to {values} in git"], needs_shutdown=False)
+    return _RevertPlan(commits, needs_shutdown=True)
 
 
 def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
@@ -89,7 +89,7 @@ def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
     return older
 
 
-def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
+def _can_revert_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     """Return whether a revert makes this MachineSet current again, and Cluster API would create its machines."""
     if pool.is_topology_managed:
         return False  # the topology controller clones the templates under new names, which yields a new MachineSet
@@ -101,7 +101,7 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     return True
 
 
-def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
+def _commits_against_side_effects(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
     """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
     commits = []
     removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
@@ -114,6 +114,7 @@ def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
 
 
 def _spec_change_steps(poll: Poll, pool: Pool, commits: list[str]) -> list[Step]:
+    """Return the steps that apply the commits and let a new worker join during a control-plane upgrade."""
     steps = []
     if commits:
         steps.append(Step(f"{' and '.join(commits)}, and wait until that is applied"))
@@ -124,23 +125,29 @@ def _spec_change_steps(poll: Poll, pool: Pool, commits: list[str]) -> list[Step]
     return steps
 
 
-def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
+def _marking_steps(poll: Poll, replacement: Replacement, pool: Pool, successor: Machine) -> list[Step]:
     """Return the steps that move the `delete-machine` annotation to the successor, so that it is removed next."""
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     is_next = successor.outdated_reasons and sort_by_deletion_order(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
 
-    peers = [peer for peer in machines if peer is not successor and peer.machine_set_uid == successor.machine_set_uid]
+    siblings = [
+        sibling
+        for sibling in machines
+        if sibling is not successor and sibling.machine_set_uid == successor.machine_set_uid
+    ]
     text = f"make {successor.name} go first"
-    if record.is_in_place:  # the annotation survives the update, and the provider would then keep picking this machine
+    if (
+        replacement.is_in_place
+    ):  # the annotation survives the update, and the provider would then keep picking this machine
         text += ", and remove the annotation once its update has begun"
     steps = []
-    if peers and not successor.has_delete_annotation:
+    if siblings and not successor.has_delete_annotation:
         steps.append(Step(text, commands.mark_for_deletion(poll, successor.name)))
-    for peer in peers:
-        if peer.has_delete_annotation:
-            steps.append(Step(text, commands.unmark_for_deletion(poll, peer.name)))
+    for sibling in siblings:
+        if sibling.has_delete_annotation:
+            steps.append(Step(text, commands.unmark_for_deletion(poll, sibling.name)))
     return steps
 
 
