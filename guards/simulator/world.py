@@ -37,7 +37,8 @@ PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 class World(ClusterState):
     """A simulated Cluster with a control plane, MachineDeployments and no spare server.
 
-    All machines start Ready and up to date.
+    All machines start Ready and up to date. `ClusterState` provides the objects, the event queue (`engine`) and
+    `touch`, which marks an object as changed. This class adds the controllers that act on them.
     """
 
     def __init__(  # noqa: PLR0913 - all by name, all with a default
@@ -98,7 +99,7 @@ class World(ClusterState):
             permits.install_gate(self)
 
         self.advance(-self.engine.elapsed_seconds)
-        self.changed.clear()
+        self.changed.clear()  # creating the cluster does not count as a change
 
     # Time and controllers
 
@@ -112,6 +113,7 @@ class World(ClusterState):
         self.engine.advance(seconds, after_event)
 
     def _run_callbacks(self) -> None:
+        """Fire the triggers that are due, update etcd, and then let the callbacks observe the result."""
         due = [(condition, action) for condition, action in self._triggers if condition()]
         for condition, action in due:
             self._triggers.remove((condition, action))
@@ -132,6 +134,7 @@ class World(ClusterState):
         lifecycle.power_on(self, machine)
 
     def reconcile(self, pool: PoolRecord) -> None:
+        """Run one pass of the controller that owns the pool."""
         if pool.scope == "control-plane":
             RECONCILERS[self.provider](self, pool)
         else:
@@ -173,8 +176,8 @@ class World(ClusterState):
         self.schedule_reconcile(pool)
 
         # The Machines' status follows once their controller has noticed the change.
-        _, longest_notice = self.timings.notice
-        self.engine.after(longest_notice, self.refresh_all)
+        _, max_notice_seconds = self.timings.notice
+        self.engine.after(max_notice_seconds, self.refresh_all)
 
     def trigger_reconcile(self, name: str) -> None:
         """Change an annotation on the pool, so that its controller reconciles without waiting for its back-off."""
@@ -190,8 +193,8 @@ class World(ClusterState):
         """
         machine = self.machine(name)
         if machine is None:
-            plan = self.timings_by_machine.get(name) or self.default_machine_timings(name)
-            self.timings_by_machine[name] = replace(plan, **durations)
+            timings = self.timings_by_machine.get(name) or self.default_machine_timings(name)
+            self.timings_by_machine[name] = replace(timings, **durations)
         else:
             machine.plan = replace(machine.plan, **durations)
             self.timings_by_machine[name] = machine.plan

@@ -1,6 +1,7 @@
 """The `report` step, which ends a run as the Workflow's exit handler.
 
-It revokes the permits and releases the Lease, because an earlier step may have been killed before it could.
+It revokes the permits, which allow machines to be removed, and releases the Lease, which locks the cluster for one run.
+An earlier step may have been killed before it could do either.
 """
 
 from guards.core.gate.commands import format_rerun_flags
@@ -42,9 +43,11 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     clock = environment.clock
     result = wait_for_run_result(cluster, clock, parameters)
 
+    # A failed cleanup must not prevent the next one, so each returns its error message, or "" if it succeeded.
     problems = []
     if parameters.enforce:
-        if result.is_stop and result.exit is not Exit.REFUSED:  # no step had time to list the unfinished work
+        # When a Workflow is stopped, its steps have no time to list their unfinished work.
+        if result.is_stop and result.exit is not Exit.REFUSED:
             result = _with_unfinished_work(environment, parameters, result)
         problems.append(revoke_all(cluster, clock, parameters, result))
         if result.is_stop and parameters.reboot_freed:
@@ -63,7 +66,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         problems.append(record_ending(cluster, clock, parameters, result, lease_state.last_run))
 
     problems.append(_notify(environment, parameters, result, lease_state))
-    return result.noting(*problems)
+    return result.noting(*problems)  # appends the messages that are not empty
 
 
 def _notify(environment: Environment, parameters: Parameters, result: Result, lease_state: LeaseState | None) -> str:
@@ -84,7 +87,7 @@ def _offers_a_command(result: Result) -> bool:
     return any(remedy.commands for finding in result.findings for remedy in finding.remedies)
 
 
-def _with_unfinished_work(environment: Environment, parameters: Parameters, stop: Result) -> Result:
+def _with_unfinished_work(environment: Environment, parameters: Parameters, result: Result) -> Result:
     """Add to the result of a stopped run what it has left unfinished, and the commands that finish it."""
     cluster_name = parameters.cluster_name
     namespace = parameters.cluster_namespace
@@ -97,18 +100,18 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
     except KubeError as error:
         explain_command = cli_hint("explain", cluster_name, namespace, namespace_flag)
         remedy = inspection_remedy("see what is undone", explain_command)
-        return with_unfinished_steps(stop, [f"its open replacements could not be read: {error}"], [remedy])
+        return with_unfinished_steps(result, [f"its open replacements could not be read: {error}"], [remedy])
 
     lease_state = _read_lease_state(environment, parameters) or LeaseState()
     run_state = lease_state.run_state
     freed_hosts = list(run_state.freed_hosts.values()) if run_state else []
     preparations = run_state.preparations if run_state else {}
 
-    undone = describe_unfinished_steps(parameters, replacements, freed_hosts)
-    for record in replacements:
-        if not record.removal_started_at:
-            undone.append(f"{record.name} had a permit, and may have left")
-    undone += describe_unused_preparations(preparations)
+    unfinished_steps = describe_unfinished_steps(parameters, replacements, freed_hosts)
+    for replacement in replacements:
+        if not replacement.removal_started_at:
+            unfinished_steps.append(f"{replacement.name} had a permit, and may have left")
+    unfinished_steps += describe_unused_preparations(preparations)
 
     remedies = []
     if replacements:
@@ -116,7 +119,7 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, stop
         remedies.append(safe_remedy(FINISH_MACHINE_TEXT, finish_command))
     submit_command = cli_hint("submit", cluster_name, namespace, format_rerun_flags(parameters), namespace_flag)
     remedies.append(new_run_remedy(submit_command, text=CONTINUE_ROLLOUT_TEXT))
-    return with_unfinished_steps(stop, undone, remedies)
+    return with_unfinished_steps(result, unfinished_steps, remedies)
 
 
 def _read_lease_state(environment: Environment, parameters: Parameters) -> LeaseState | None:

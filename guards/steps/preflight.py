@@ -2,6 +2,9 @@
 
 Its decision is an output parameter, on which the later steps depend. `preflight` of `guards.core.rollout` decides, and
 this module supplies what that needs: the cluster's state, the last run's result, and any newer run.
+
+The decision is ROLL if machines are to be replaced, CONVERGED if none are, and REFUSED if the run may not begin.
+The Lease is the cluster's lock, and also stores the last run's result. A `Poll` is the rules' input for one pass.
 """
 
 from dataclasses import replace
@@ -56,49 +59,51 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, verbs=["get"])
-    workflow = read_workflow_state(environment, parameters, poller)
-    poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
-    needs_admission = uses_lease and bool(parameters.workflow_uid)
+    workflow_state = read_workflow_state(environment, parameters, poller)
+    poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow_state), snapshot, parameters)
+    must_record_request = uses_lease and bool(parameters.workflow_uid)
 
     while True:
         lease_state = LeaseState()
-        holder: str | None = None
+        lease_holder: str | None = None
         if uses_lease:
-            lease_state, holder = peek_lease(environment, parameters, poller)
+            lease_state, lease_holder = peek_lease(environment, parameters, poller)
 
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
-        if needs_admission and not holder:
-            needs_admission = False
-            if refusal := _admit(environment, poller, poll, lease_state):
-                return refusal
+        if must_record_request and not lease_holder:
+            must_record_request = False
+            if early_result := _record_request(environment, poller, poll, lease_state):
+                return early_result
 
-        result = _decide(environment, poller, poll, lease_state, holder)
-        awaited = _reason_to_poll_again(poll, lease_state, result)
-        if not awaited:
+        result = _decide(environment, poller, poll, lease_state, lease_holder)
+        wait_reason = _reason_to_poll_again(poll, lease_state, result)
+        if not wait_reason:
             return _finish(environment, poll, result)
 
         if cause := lost_visibility_failure(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
-        environment.journal.log_new_lines(poll.now, str(awaited))
+        environment.journal.log_new_lines(poll.now, str(wait_reason))
         poller.wait(PREFLIGHT_POLL_INTERVAL)
         poll = build_poll(poll.run_state, poller.poll(), parameters)
 
 
-def _admit(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
+def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
     """Record the run's request in the Lease. Return a result that ends the run if nobody has asked for it."""
     return poller.call_with_retries(lambda: admit_run(environment.cluster, poll, lease_state.last_run))
 
 
 def _decide(
-    environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState, holder: str | None
+    environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState, lease_holder: str | None
 ) -> Result:
+    """Look for a newer run, and apply the preflight rules to this poll."""
     newer_run = poller.call_with_retries(lambda: _describe_newer_run(environment, poll.parameters, poll.snapshot))
-    return preflight(poll, lease_state, newer_run, holder)
+    return preflight(poll, lease_state, newer_run, lease_holder)
 
 
 def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -> Finding | None:
     """Return what preflight must wait for before `result` is final, or None if it is final now."""
     if result.decision is Decision.CONVERGED:
+        # A Node can look Ready after it has failed, so success needs recent kubelet heartbeats.
         waits = final_heartbeat_waits(poll)
         return Finding(rule="", text=waits[0].reason) if waits else None
     if result.exit is Exit.REFUSED:
@@ -145,9 +150,9 @@ def _describe_newer_run(environment: Environment, parameters: Parameters, snapsh
 
     name = triggered_workflow_name(control_plane.name, control_plane.uid, control_plane.generation)
     try:
-        newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
+        newer_workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
     except NotFound:
         return None
-    if get_str(newer, "status", "phase") in FINISHED_PHASES:  # it may have been stopped, so this run proceeds
+    if get_str(newer_workflow, "status", "phase") in FINISHED_PHASES:  # it may have been stopped, so this run proceeds
         return None
     return f"{name} ({control_plane} is at generation {control_plane.generation})"

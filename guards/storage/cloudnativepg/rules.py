@@ -4,7 +4,8 @@ A PostgreSQL instance on node-local volumes cannot start after its machine is wi
 it while its claims exist. So the instances on a machine are *recorded* before it goes, and their claims are deleted
 afterwards. That is allowed only if the instance is dead, and a Ready primary on another machine has the data.
 
-A `Cluster` here is CloudNativePG's, and "the operator" is its controller.
+A `Cluster` here is CloudNativePG's, and "the operator" is its controller. The *instance manager* is the process that
+starts PostgreSQL in each pod. The caller retries after `Refused`, unless it is marked as `final`.
 """
 
 from collections.abc import Collection, Iterable
@@ -24,15 +25,15 @@ On an empty directory the instance manager does not exit. It retries until the s
 
 def find_instances_on_node(node: str, state: PostgresState, volumes: Iterable[LocalVolume]) -> list[RecordedInstance]:
     """Return the instances that have a volume on this Node's disks."""
-    volume_of_claim = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node_name == node}
-    instances = {claim.instance for claim in state.claims if claim.uid in volume_of_claim}
+    volume_uid_by_claim_uid = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node_name == node}
+    instances = {claim.instance for claim in state.claims if claim.uid in volume_uid_by_claim_uid}
 
-    records = []
+    recorded_instances = []
     for instance in sorted(instances):
         claim_uids = tuple(claim.uid for claim in state.claims_of(instance))
-        volume_uids = tuple(volume_of_claim[uid] for uid in claim_uids if uid in volume_of_claim)
-        records.append(RecordedInstance(instance, claim_uids, volume_uids))
-    return records
+        volume_uids = tuple(volume_uid_by_claim_uid[uid] for uid in claim_uids if uid in volume_uid_by_claim_uid)
+        recorded_instances.append(RecordedInstance(instance, claim_uids, volume_uids))
+    return recorded_instances
 
 
 def find_intact_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
@@ -41,6 +42,7 @@ def find_intact_claims(state: PostgresState, recorded: RecordedInstance) -> list
 
 
 def _unrecorded_claims(state: PostgresState, recorded: RecordedInstance) -> list[InstanceObject]:
+    """Return the instance's current claims that it did not have when it was recorded."""
     return [claim for claim in state.claims_of(recorded.instance) if claim.uid not in recorded.claims]
 
 
@@ -49,7 +51,7 @@ def require_surviving_primary(
 ) -> Pod:
     """Return the pod of the primary that has the data of a dead instance. Raise Refused without that evidence.
 
-    `recorded` has intact claims. `lost_instances` is everything that was recorded on its machine.
+    The caller must ensure that `recorded` has an intact claim. `lost_instances` are all instances of the wiped machine.
     """
     instance = recorded.instance
     cluster = state.cluster_of(find_intact_claims(state, recorded)[0])
@@ -84,20 +86,22 @@ def _require_primary_elsewhere(
     state: PostgresState, cluster: Cluster, instance: Instance, lost_instances: Collection[RecordedInstance]
 ) -> None:
     """Raise Refused unless the Cluster has a stable, Ready primary that was not on the wiped machine."""
-    describe = cluster.kubectl_command("describe")
+    describe_command = cluster.kubectl_command("describe")
     if instance.name in (cluster.primary_name, cluster.target_primary_name):
         raise Refused(
             f"PostgreSQL instance {instance} is the primary, or is to become it. "
-            f"Promote another instance, or restore Cluster {cluster} from a backup; see: {describe}"
+            f"Promote another instance, or restore Cluster {cluster} from a backup; see: {describe_command}"
         )
     if cluster.is_changing_primary:
-        raise Refused(f"PostgreSQL Cluster {cluster} is changing its primary; see: {describe}")
+        raise Refused(f"PostgreSQL Cluster {cluster} is changing its primary; see: {describe_command}")
 
     # A primary that was on the same machine is no evidence, even if its pod is reported as Ready.
-    primary_claims = {claim.uid for claim in state.claims_of(cluster.primary_instance)}
-    was_on_the_machine = any(primary_claims.intersection(recorded.claims) for recorded in lost_instances)
-    if not state.is_serving(cluster.primary_instance) or was_on_the_machine:
-        raise Refused(f"PostgreSQL Cluster {cluster} has no Ready primary on another Node's disks; see: {describe}")
+    primary_claim_uids = {claim.uid for claim in state.claims_of(cluster.primary_instance)}
+    was_primary_wiped = any(primary_claim_uids.intersection(recorded.claims) for recorded in lost_instances)
+    if not state.is_serving(cluster.primary_instance) or was_primary_wiped:
+        raise Refused(
+            f"PostgreSQL Cluster {cluster} has no Ready primary on another Node's disks; see: {describe_command}"
+        )
 
 
 def _may_be_running(state: PostgresState, cluster: Cluster, instance: Instance) -> bool:

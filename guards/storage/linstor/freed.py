@@ -1,8 +1,8 @@
 """The volumes and snapshots that the wipe of a freed host could destroy.
 
 A host is *freed* when its Machine is gone, but its disks are still intact. A replica elsewhere may have failed since
-the permit, so the replicas are examined again before the host is rebooted to be wiped. A *copy* is a replica that DRBD,
-which mirrors LINSTOR's volumes, reports as UpToDate.
+the removal was permitted, so the replicas are examined again before the host is rebooted to be wiped. A *copy* is a
+replica that DRBD, which mirrors LINSTOR's volumes, reports as UpToDate.
 
 With `deletionPolicy: Delete`, LINSTOR forgets a Node's replicas as soon as that Node is deleted. So whatever has no
 good copy elsewhere may have its last one on the host.
@@ -51,7 +51,7 @@ def _has_current_data(copy: Replica, volume: Volume, wipe: HostWipe) -> bool:
     if wipe.node_name in copy.standalone_peer_names:
         return False  # after a split brain, the host may have writes that the copy lacks
 
-    older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_be_new(peer, wipe)]
+    older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_postdate_removal(peer, wipe)]
     if _is_cut_off(copy, older_peers):
         return False
     return not _may_be_empty(copy, older_peers, volume, wipe)
@@ -64,29 +64,34 @@ def _is_cut_off(copy: Replica, peers: list[Replica]) -> bool:
 
 
 def _may_be_empty(copy: Replica, older_peers: list[Replica], volume: Volume, wipe: HostWipe) -> bool:
-    """Return whether the copy may be a new one that became UpToDate without receiving the volume's data."""
-    if not _may_be_new(copy, wipe):
+    """Return whether the copy may have become UpToDate without receiving the volume's data.
+
+    That can happen only to a replica that was added to an existing volume after the machine left, in a storage pool
+    that skips the first synchronization (thin or ZFS).
+    """
+    if not _may_postdate_removal(copy, wipe):
         return False
     if not any(copy.node.pools[name].skips_first_sync for name in copy.pool_names):
         return False
     if copy.created_at is None:
-        # The copy's age is unknown. If another disk has failed, it may be a new copy that had no peer to sync from.
-        return _has_failed_disk(volume, wipe)
-    return bool(older_peers)  # without an older replica, the volume itself was created after the machine left
+        # The copy's age is unknown. If another replica has failed, the copy may be new and have had no source.
+        return _has_failed_replica(volume, wipe)
+    # If all replicas are new, the volume itself was created after the machine left, and had no earlier data to miss.
+    return bool(older_peers)
 
 
-def _has_failed_disk(volume: Volume, wipe: HostWipe) -> bool:
+def _has_failed_replica(volume: Volume, wipe: HostWipe) -> bool:
     """Return whether a replica that stays is dead. One that is only synchronising is not."""
-    for disk in volume.diskful_replicas:
-        if disk.node.name in wipe.leaving_node_names:
+    for replica in volume.diskful_replicas:
+        if replica.node.name in wipe.leaving_node_names:
             continue
-        usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
-        has_lost_storage = "Diskless" in disk.disk_states or not disk.pool_names.issubset(usable_pools)
-        if not disk.node.is_live or has_lost_storage:
+        usable_pool_names = {pool.name for pool in replica.node.pools.values() if pool.usable}
+        has_lost_storage = "Diskless" in replica.disk_states or not replica.pool_names.issubset(usable_pool_names)
+        if not replica.node.is_live or has_lost_storage:
             return True
     return False
 
 
-def _may_be_new(replica: Replica, wipe: HostWipe) -> bool:
+def _may_postdate_removal(replica: Replica, wipe: HostWipe) -> bool:
     """Return whether the replica may have been created after the machine left. Without a timestamp, it may have."""
     return replica.created_at is None or replica.created_at >= wipe.removal_started_at

@@ -3,15 +3,6 @@
 LINSTOR mirrors a volume between Nodes with DRBD. A *replica* is the volume's presence on one Node, with or without a
 disk, and a *copy* is a replica that is reported as UpToDate. A *pool* here is a storage pool on a Node. A Node is held
 unless each of its replicas with a disk has a copy elsewhere that is known to have the same data.
-
-`_has_the_data_of` decides whether a copy can stand in for a replica. It tries these cases in order:
-
-1. The two are connected: yes.
-2. The replica may have newer writes, because it is still running or there was a split brain: no.
-3. The copy is cut off from another replica that works: no.
-4. The replica has no data: yes.
-5. The copy's pool skips the first synchronization: only if the copy existed well before the replica's Node went down.
-6. Otherwise: yes.
 """
 
 from collections.abc import Iterable, Iterator
@@ -60,13 +51,18 @@ def find_working_nodes(state: LinstorState) -> set[str]:
     return working_nodes
 
 
-def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node: str) -> NodeHold:
+def make_snapshot_hold(state: LinstorState, snapshot: SnapshotRow, node_name: str) -> NodeHold:
     """Return the hold on a Node that has the last copy of a snapshot."""
-    name = f"{snapshot.resource_name}/{snapshot.name}"
-    fix = safe_remedy(f"back up snapshot {name}, and then delete it")
+    snapshot_name = f"{snapshot.resource_name}/{snapshot.name}"
+    fix = safe_remedy(f"back up snapshot {snapshot_name}, and then delete it")
     list_command = state.cli_command(f"snapshot list -r {snapshot.resource_name}")
-    inspect = inspection_remedy(f"find the copies of snapshot {name}", list_command)
-    return NodeHold(node, name, f"LINSTOR snapshot {name} is on no other working Node", remedies=(inspect, fix))
+    inspect = inspection_remedy(f"find the copies of snapshot {snapshot_name}", list_command)
+    return NodeHold(
+        node_name,
+        snapshot_name,
+        f"LINSTOR snapshot {snapshot_name} is on no other working Node",
+        remedies=(inspect, fix),
+    )
 
 
 def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
@@ -85,6 +81,47 @@ def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Rem
     return safe_remedy(advice, modify_command, *first_steps)
 
 
+def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold | None:
+    """Return a hold on the replica's Node, or None if the volume survives that Node's removal."""
+    node = replica.node
+    # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
+    if volume.deleted_by_evacuation and node.satellite and node.satellite.deletion_policy == "Evacuate":
+        text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
+        fix = safe_remedy(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
+        return NodeHold(node.name, volume.name, text, remedies=(fix,))
+
+    if not replica.has_disk or _has_another_copy(volume, replica):
+        return None
+    if not volume.uses_drbd:
+        fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
+        return NodeHold(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
+
+    text = f"{volume} has no up-to-date, connected copy on another Node"
+    may_have_several_replicas = (
+        len(volume.diskful_replicas) > 1 or volume.desired_copies > 1 or volume.is_replica_count_unknown
+    )
+    if may_have_several_replicas:
+        fix = inspect_replicas_remedy(state, volume)
+    else:
+        fix = replica_count_remedy(state, volume, count=2)
+    return NodeHold(node.name, volume.name, text, remedies=(fix,))
+
+
+def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[NodeHold]:
+    """Hold every node with disks for a volume of which LINSTOR lists no replica.
+
+    LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
+    """
+    text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
+    fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
+    waivers = f"last-copy/{volume.name} and {MISSING_VOLUME_PREFIX}{volume.name}"
+    waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
+
+    for node in state.nodes.values():
+        if node.pools:
+            yield NodeHold(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume), fix, waive))
+
+
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:
     """Return whether the volume's data is known to exist without this replica."""
     if not volume.uses_drbd:  # the disks of such a volume are not copies of each other
@@ -95,8 +132,9 @@ def _has_another_copy(volume: Volume, replica: Replica) -> bool:
 def _has_the_data_of(copy: Replica, replica: Replica, volume: Volume) -> bool:
     """Return whether `copy` is known to have all the data that `replica` has.
 
-    UpToDate alone is no proof. A replica that is cut off keeps that state, and an empty one in a thin pool starts in
-    it.
+    UpToDate alone is no proof: a disconnected replica keeps that state, and an empty one in a thin pool starts in it.
+    A connection between the two is proof. Without one, `replica` must have no newer writes, and `copy` must be
+    connected to the other working replicas and have received the data in the first place.
     """
     if copy.is_connected_to(replica):
         return True
@@ -142,44 +180,3 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
     # A replica that is recreated on a wiped Node of the same name keeps its timestamp.
     exists_since = max(copy.created_at, registered_at)
     return exists_since + TIME_TO_CONNECT <= down_since
-
-
-def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold | None:
-    """Return a hold on the replica's Node, or None if the volume survives that Node's removal."""
-    node = replica.node
-    # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
-    if volume.deleted_by_evacuation and node.satellite and node.satellite.deletion_policy == "Evacuate":
-        text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
-        fix = safe_remedy(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
-        return NodeHold(node.name, volume.name, text, remedies=(fix,))
-
-    if not replica.has_disk or _has_another_copy(volume, replica):
-        return None
-    if not volume.uses_drbd:
-        fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
-        return NodeHold(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
-
-    text = f"{volume} has no up-to-date, connected copy on another Node"
-    may_have_several_replicas = (
-        len(volume.diskful_replicas) > 1 or volume.desired_copies > 1 or volume.is_replica_count_unknown
-    )
-    if may_have_several_replicas:
-        fix = inspect_replicas_remedy(state, volume)
-    else:
-        fix = replica_count_remedy(state, volume, count=2)
-    return NodeHold(node.name, volume.name, text, remedies=(fix,))
-
-
-def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[NodeHold]:
-    """Hold every node with disks for a volume of which LINSTOR lists no replica.
-
-    LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
-    """
-    text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
-    fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
-    waivers = f"last-copy/{volume.name} and {MISSING_VOLUME_PREFIX}{volume.name}"
-    waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
-
-    for node in state.nodes.values():
-        if node.pools:
-            yield NodeHold(node.name, volume.name, text, remedies=(inspect_replicas_remedy(state, volume), fix, waive))

@@ -7,15 +7,7 @@ happens to its replicas when the Node goes:
 - `Delete`: LINSTOR forgets them, and its periodic *balancing* creates new ones.
 - `Evacuate`: Piraeus delays the Machine's deletion until LINSTOR has moved them to other Nodes.
 
-A *pool* here is a storage pool on a Node.
-
-`find_setup_holds` first checks each Node, and then each replica that has a disk. What it asks depends on the policy:
-
-- `Retain`: would a wipe destroy a pool that nothing builds again (`_check_retain_policy`)?
-- `Delete`: would the successor get the same pools (`_check_new_registration`), and would balancing replace each replica
-  (`_check_rebuild`)?
-- `Evacuate`: can the evacuation start (`_check_node`), would the successor get the same pools, and does another Node
-  have room for each replica (`_check_evacuation`)?
+A *pool* here is a storage pool on a Node. A *hold* keeps that Node's machine from being removed.
 
 The argument `disks` says whether a replacement wipes or keeps a machine's data disks.
 `state.is_from_metrics` means that LINSTOR's API needs a client certificate, so its metrics were read instead.
@@ -38,7 +30,7 @@ EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wa
 """The annotation by which Piraeus keeps a Machine until its Node is empty."""
 SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
-_CONFIGURATION = "the LinstorSatelliteConfiguration"
+_SATELLITE_CONFIG = "the LinstorSatelliteConfiguration"
 
 _PoolKey = tuple[str, str]
 """The name of a node, and the name of a storage pool on it."""
@@ -49,7 +41,7 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
     for node in state.nodes.values():
         yield from _check_node(node, disks)
 
-    reserved_kib: dict[str, Counter[_PoolKey]] = defaultdict(Counter)  # by the node that is evacuated
+    reserved_kib_by_source: dict[str, Counter[_PoolKey]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
         for replica in volume.diskful_replicas:
             if volume.is_replica_count_unknown:
@@ -57,14 +49,14 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
             elif _deletion_policy(replica.node) == "Delete":
                 yield from _check_rebuild(state, volume, replica)
             elif _deletion_policy(replica.node) == "Evacuate":
-                yield from _check_evacuation(state, volume, replica, reserved_kib[replica.node.name])
+                yield from _check_evacuation(state, volume, replica, reserved_kib_by_source[replica.node.name])
 
 
 def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each risk that is reported, but holds no machine."""
     if state.is_from_metrics:
-        unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
-        yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unseen}"
+        unchecked = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
+        yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unchecked}"
 
     policies = {_deletion_policy(node) for node in state.nodes.values() if node.pools and node.has_kubernetes_node}
     if "Retain" in policies:
@@ -109,7 +101,7 @@ def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
 
 def _offline_evacuation_hold(node: Node) -> NodeHold:
     text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
-    fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
+    fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_SATELLITE_CONFIG}")
     return _setup_hold(node, "linstor/offline-evacuation", text, fix)
 
 
@@ -124,7 +116,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
         "and etcd would stay one member short"
     )
     policy = "Delete" if disks is Disks.WIPED else "Retain"
-    fix = safe_remedy(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
+    fix = safe_remedy(f"set deletionPolicy: {policy} for the control-plane Nodes in {_SATELLITE_CONFIG}")
     return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_deleted_early=True)
 
 
@@ -138,7 +130,7 @@ def _check_retain_policy(node: Node, disks: Disks) -> Iterator[NodeHold]:
         pool_names = ", ".join(lost_pools)
         text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {pool_names} of {node.name}"
         fix = safe_remedy(
-            f"set deletionPolicy: Delete, or Evacuate for workers, in {_CONFIGURATION} (docs/storage.md#linstor)"
+            f"set deletionPolicy: Delete, or Evacuate for workers, in {_SATELLITE_CONFIG} (docs/storage.md#linstor)"
         )
         yield _setup_hold(node, "linstor/retain", text, fix)
 
@@ -158,15 +150,16 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
         pool_names = ", ".join(lost_pools)
         text = f"Piraeus would not create the storage pool {pool_names} of {node.name} on its successor"
         devices = ", with source.hostDevices" if disks is Disks.WIPED else ""
-        fix = safe_remedy(f"list {pool_names} under storagePools in {_CONFIGURATION}{devices}")
+        fix = safe_remedy(f"list {pool_names} under storagePools in {_SATELLITE_CONFIG}{devices}")
         yield _setup_hold(node, "linstor/pools", text, fix)
 
     if satellite.deletion_policy == "Delete" and disks is Disks.KEPT:
         text = f"with deletionPolicy Delete, LINSTOR forgets the replicas on the kept disks of {node.name}"
-        fix = safe_remedy(f"set deletionPolicy: Retain, or Evacuate for workers, in {_CONFIGURATION}")
+        fix = safe_remedy(f"set deletionPolicy: Retain, or Evacuate for workers, in {_SATELLITE_CONFIG}")
         yield _setup_hold(node, "linstor/delete", text, fix)
 
     if satellite.deletion_policy == "Evacuate":
+        # Machines are not read here. `exempting_annotation` lifts this hold for a Machine that does have the hook.
         text = f"Piraeus has set no deletion hook on the Machine of {node.name}, so it would go before its evacuation"
         fix = safe_remedy(
             "use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines"
@@ -193,28 +186,28 @@ def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Ite
     if not volume.uses_drbd:  # the precondition `last-copy` already holds its Node
         return
 
-    permanent_disks = [
-        disk
-        for disk in volume.diskful_replicas
-        if disk.active and not disk.is_disk_being_removed and not disk.has_temporary_disk
+    permanent_replicas = [
+        peer
+        for peer in volume.diskful_replicas
+        if peer.active and not peer.is_disk_being_removed and not peer.has_temporary_disk
     ]
-    disk_count = len(permanent_disks)
+    replica_count = len(permanent_replicas)
     if not volume.is_auto_balanced:
         text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
-        enable = state.cli_command(
+        enable_command = state.cli_command(
             f"resource-definition set-property {volume.resource_name} BalanceResourcesEnabled true"
         )
-        fix = safe_remedy(f"turn balancing on for {volume}", enable)
+        fix = safe_remedy(f"turn balancing on for {volume}", enable_command)
         if state.is_from_metrics:  # a run would not see the command's effect
-            declare = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
-            fix = safe_remedy(fix.text, enable, declare)
+            remove_property = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
+            fix = safe_remedy(fix.text, enable_command, remove_property)
         yield _setup_hold(replica.node, volume.name, text, fix)
-    elif disk_count > volume.desired_copies:  # manual placement does not set the count
+    elif replica_count > volume.desired_copies:  # manual placement does not set the count
         text = (
-            f"{volume} has {disk_count} replicas, "
+            f"{volume} has {replica_count} replicas, "
             f"but LINSTOR would rebuild only the {volume.desired_copies} of its group"
         )
-        fix = replica_count_remedy(state, volume, disk_count)
+        fix = replica_count_remedy(state, volume, replica_count)
         wait = safe_remedy(f"wait until balancing has trimmed {volume}")
         yield _setup_hold(replica.node, volume.name, text, fix, wait)
 
@@ -246,7 +239,7 @@ def _check_evacuation(
     else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
         add_node = safe_remedy(f"add a Node with room for {volume}")
-        change_policy = safe_remedy(f"set deletionPolicy: Delete in {_CONFIGURATION}")
+        change_policy = safe_remedy(f"set deletionPolicy: Delete in {_SATELLITE_CONFIG}")
         yield _setup_hold(replica.node, volume.name, text, add_node, change_policy)
 
 
@@ -256,7 +249,9 @@ def _free_kib_by_pool(state: LinstorState, volume: Volume, reserved_kib: Counter
     for node in state.nodes.values():
         if not node.is_live or not node.accepts_new_replicas:
             continue
-        if any(disk.node is node for disk in volume.diskful_replicas):  # a node has at most one replica of a volume
+        if any(
+            replica.node is node for replica in volume.diskful_replicas
+        ):  # a node has at most one replica of a volume
             continue
         for pool in node.pools.values():
             is_allowed = not volume.allowed_pool_names or pool.name in volume.allowed_pool_names
@@ -269,8 +264,8 @@ def _may_skip_a_sync(volume: Volume) -> bool:
     """Return whether a rebuilt replica of the volume could become UpToDate without a full sync."""
     if not volume.uses_drbd or volume.forces_initial_sync:
         return False
-    for disk in volume.diskful_replicas:
-        if any(pool.skips_first_sync for pool in disk.node.pools.values() if pool.name in disk.pool_names):
+    for replica in volume.diskful_replicas:
+        if any(pool.skips_first_sync for pool in replica.node.pools.values() if pool.name in replica.pool_names):
             return True
     return False
 
@@ -281,4 +276,5 @@ def _deletion_policy(node: Node) -> str:
 
 
 def _setup_hold(node: Node, name: str, text: str, *remedies: Remedy) -> NodeHold:
+    """Return a hold on the node. `name` identifies the setting or the volume that causes it."""
     return NodeHold(node.name, name, text, remedies=remedies, rule="storage-setup")

@@ -21,34 +21,36 @@ def find_wipe_holds(state: LonghornState, offline_rebuilding: str) -> Iterator[N
     for volume, replicas in volumes_with_replicas(state):
         yield from _check_replicas(state, volume, replicas, offline_rebuilding)
         if volume.is_erasure_coded:  # its shards are not read, so any Node with a disk may have one
-            for name in sorted(state.nodes):
-                if state.nodes[name].disks:
+            for node_name in sorted(state.nodes):
+                if state.nodes[node_name].disks:
                     back_up = safe_remedy(f"back {volume} up")
-                    yield make_volume_hold(name, volume, "is erasure-coded, which is not supported", back_up)
+                    yield make_volume_hold(node_name, volume, "is erasure-coded, which is not supported", back_up)
 
 
 def _check_replicas(
     state: LonghornState, volume: Volume, replicas: list[Replica], offline_rebuilding: str
 ) -> Iterator[NodeHold]:
     """Yield a hold for each Node whose replica of this volume must not be wiped now."""
-    copies = [replica for replica in replicas if state.is_usable_copy(replica)]
-    nodes_with_copy = {replica.node_name for replica in copies}
+    healthy_replicas = [replica for replica in replicas if state.is_usable_copy(replica)]
+    healthy_nodes = {replica.node_name for replica in healthy_replicas}
     rebuilds_offline = _rebuilds_offline(volume, offline_rebuilding)
 
-    for node in sorted({replica.node_name for replica in replicas}):
-        other_nodes_with_copy = nodes_with_copy - {node}
-        if not other_nodes_with_copy:
+    for node_name in sorted({replica.node_name for replica in replicas}):
+        other_healthy_nodes = healthy_nodes - {node_name}
+        if not other_healthy_nodes:
             remedies = (add_replica_remedy(state, volume), *_single_replica_remedies(volume))
-            yield make_volume_hold(node, volume, "has no healthy replica on another Node", *remedies)
+            yield make_volume_hold(node_name, volume, "has no healthy replica on another Node", *remedies)
         elif volume.state != "detached":
             continue  # it reports its robustness, so the health check waits for its rebuild
         elif not rebuilds_offline:
-            enable = merge_patch_command(state.namespace, "volumes", volume.name, {"spec": _OFFLINE_REBUILD_SPEC})
-            fix = safe_remedy(f"let Longhorn rebuild {volume} while it is detached", enable)
-            yield make_volume_hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
-        elif node in nodes_with_copy and len(copies) < volume.desired_replica_count:
+            enable_command = merge_patch_command(
+                state.namespace, "volumes", volume.name, {"spec": _OFFLINE_REBUILD_SPEC}
+            )
+            fix = safe_remedy(f"let Longhorn rebuild {volume} while it is detached", enable_command)
+            yield make_volume_hold(node_name, volume, "is detached, so Longhorn would not rebuild its replica", fix)
+        elif node_name in healthy_nodes and len(healthy_replicas) < volume.desired_replica_count:
             wait = _await_rebuild_remedy(state, volume)
-            yield make_volume_hold(node, volume, "is detached and lacks a replica", wait)
+            yield make_volume_hold(node_name, volume, "is detached and lacks a replica", wait)
 
 
 def _rebuilds_offline(volume: Volume, global_setting: str) -> bool:
@@ -83,19 +85,27 @@ def volumes_with_replicas(state: LonghornState) -> list[tuple[Volume, list[Repli
 
 
 def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
-    """Return how a volume gets a replica on another Node."""
+    """Return the remedy that gives a volume a replica on another Node.
+
+    A faulted volume must be salvaged. If Longhorn is already due to rebuild a replica, waiting is enough.
+    Otherwise the volume's spec needs a patch.
+    """
     if volume.faulted:
         return _salvage_remedy(state, volume)
 
-    copy_count = sum(state.is_usable_copy(replica) for replica in state.replicas if replica.volume_name == volume.name)
+    healthy_count = sum(
+        state.is_usable_copy(replica) for replica in state.replicas if replica.volume_name == volume.name
+    )
     is_detached = volume.state == "detached"
-    needs_offline_rebuild = is_detached and copy_count > 0
-    if copy_count < volume.desired_replica_count and not needs_offline_rebuild:  # it already asks for another replica
+    needs_offline_rebuild = is_detached and healthy_count > 0
+    if (
+        healthy_count < volume.desired_replica_count and not needs_offline_rebuild
+    ):  # it already asks for another replica
         return _await_rebuild_remedy(state, volume)
 
     # With soft anti-affinity, Longhorn could put the new replica on the same Node.
     spec = {
-        "numberOfReplicas": max(copy_count + 1, volume.desired_replica_count),
+        "numberOfReplicas": max(healthy_count + 1, volume.desired_replica_count),
         "replicaSoftAntiAffinity": "disabled",
     }
     first_steps = []
@@ -106,8 +116,8 @@ def add_replica_remedy(state: LonghornState, volume: Volume) -> Remedy:
         if not is_detached:
             first_steps.append(Step(f"stop the workload of {volume}"))
 
-    patch = merge_patch_command(state.namespace, "volumes", volume.name, {"spec": spec})
-    return safe_remedy(f"give {volume} a replica on another Node", patch, *first_steps)
+    patch_command = merge_patch_command(state.namespace, "volumes", volume.name, {"spec": spec})
+    return safe_remedy(f"give {volume} a replica on another Node", patch_command, *first_steps)
 
 
 def _single_replica_remedies(volume: Volume) -> Iterator[Remedy]:
@@ -122,10 +132,12 @@ def _salvage_remedy(state: LonghornState, volume: Volume) -> Remedy:
 
 
 def _await_rebuild_remedy(state: LonghornState, volume: Volume) -> Remedy:
-    replicas = kubectl_command(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
-    return inspection_remedy(f"wait for the rebuild of {volume}, which needs a Ready Node with room", replicas)
+    list_command = kubectl_command(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
+    return inspection_remedy(f"wait for the rebuild of {volume}, which needs a Ready Node with room", list_command)
 
 
-def make_volume_hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> NodeHold:
-    """Return a hold on `node`. `text` completes the sentence "Longhorn volume NAME ..."."""
-    return NodeHold(node, volume.claim_name or volume.name, f"Longhorn volume {volume} {text}", remedies=remedies)
+def make_volume_hold(node_name: str, volume: Volume, problem: str, *remedies: Remedy) -> NodeHold:
+    """Return a hold on `node_name`. `problem` completes the sentence "Longhorn volume NAME ..."."""
+    return NodeHold(
+        node_name, volume.claim_name or volume.name, f"Longhorn volume {volume} {problem}", remedies=remedies
+    )

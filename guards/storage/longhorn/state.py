@@ -1,4 +1,4 @@
-"""Longhorn's objects as frozen facts, and which of them count as evidence.
+"""An immutable model of Longhorn's objects, with the rules for when their status can be trusted.
 
 The status of a Node's disks is written by the *manager*, Longhorn's pod on that Node. When the machine goes, the status
 keeps its last value, so a wiped disk can still look Ready. A Node therefore counts as *live* only once its manager has
@@ -55,12 +55,12 @@ class Disk:
 
         The condition's reason is also used for other faults, so its message must match too.
         """
-        signs: tuple[str, ...] = ()
+        wipe_messages: tuple[str, ...] = ()
         if self.ready_condition.reason == "DiskFilesystemChanged":
-            signs = ("diskUUID doesn't match", "cannot find disk config file")
+            wipe_messages = ("diskUUID doesn't match", "cannot find disk config file")
         elif self.ready_condition.reason == "NoDiskInfo" and is_block_device(self.spec):
-            signs = ("cannot find lvstore", "current state: error")
-        return any(sign in self.ready_condition.message for sign in signs)
+            wipe_messages = ("cannot find lvstore", "current state: error")
+        return any(message in self.ready_condition.message for message in wipe_messages)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,8 +115,9 @@ class Volume:
     offline_rebuilding_mode: str
     """`enabled` or `disabled`. With any other value, Longhorn's global setting applies."""
     node_tags: frozenset[str]
+    """The tags that a Node needs to store a replica of this volume."""
     disk_tags: frozenset[str]
-    """The tags that a Node and a disk need for one of its replicas."""
+    """The tags that a disk needs to store a replica of this volume."""
     is_deleting: bool
 
     def __str__(self) -> str:
@@ -160,9 +161,9 @@ class LonghornState:
             if disk.ready_condition.is_true and self.is_node_live(node)
         }
 
-    def usable_disks(self, name: str) -> list[Disk]:
+    def usable_disks(self, node_name: str) -> list[Disk]:
         """Return the disks of a Node that are Ready now, and may be given replicas."""
-        node = self.nodes[name]
+        node = self.nodes[node_name]
         if not node.schedulable or not self.is_node_live(node):
             return []
         return [disk for disk in node.disks if disk.ready_condition.is_true and disk.schedulable]
@@ -178,9 +179,9 @@ class LonghornState:
             return False
         return replica.node_name in self.nodes_serving_disk(replica.disk_uuid)
 
-    def volumes_without_copy(self, lost: Iterable[Replica]) -> list[str]:
-        """Return the volumes whose data would exist nowhere without these replicas, none of which is a copy."""
-        affected = {replica.volume_name for replica in lost if replica.may_hold_data}
+    def volumes_without_copy(self, lost_replicas: Iterable[Replica]) -> list[str]:
+        """Describe the volumes that may have had data in `lost_replicas`, and have no usable copy left."""
+        affected = {replica.volume_name for replica in lost_replicas if replica.may_hold_data}
         with_copy = {replica.volume_name for replica in self.replicas if self.is_usable_copy(replica)}
         deleting = {volume.name for volume in self.volumes.values() if volume.is_deleting}
         without_copy = affected - with_copy - deleting
@@ -189,15 +190,15 @@ class LonghornState:
 
 
 def find_reporting_nodes(
-    nodes: Mapping[str, datetime], managers: Mapping[str, datetime], now: datetime
+    node_created_at: Mapping[str, datetime], manager_ready_at: Mapping[str, datetime], now: datetime
 ) -> frozenset[str]:
     """Return the Nodes with a settled manager, given when each Ready Node was created and each manager became Ready.
 
     A manager's pod can outlive its Node, and so look Ready on a successor with the same name.
     """
     reporting = set()
-    for name in nodes.keys() & managers.keys():
-        running_since = max(nodes[name], managers[name])
+    for name in node_created_at.keys() & manager_ready_at.keys():
+        running_since = max(node_created_at[name], manager_ready_at[name])
         if running_since + MANAGER_SETTLE_TIME <= now:
             reporting.add(name)
     return frozenset(reporting)

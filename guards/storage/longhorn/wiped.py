@@ -3,14 +3,14 @@
 Longhorn identifies a disk by a UUID that is stored on it, and refuses to use a disk that has lost its UUID. The cleanup
 has three stages, and each call returns the changes of the first unfinished one:
 
-1. The successor's Longhorn Node *inherits* the disk paths and tags that were recorded in `old`.
+1. The successor's Longhorn Node *inherits* the disk paths and tags of its predecessor.
 2. The replicas on the wiped disks are deleted, if their volumes have a healthy replica elsewhere.
 3. The wiped disks are registered as new ones, or the old Longhorn Node is deleted if its name is gone.
 
 Inheriting comes first, because only then can a disk that survived show its UUID under a new Node name.
 
-The storage step `discard` calls `plan_next_changes` with a fresh `state` of Longhorn's objects, and with `old`, the
-Longhorn Node as it was recorded before the machine's removal. `Refused` means that it is not safe to go on yet.
+`recorded` is the Longhorn Node as it was before the machine's removal. `Refused` means that it is not yet safe to
+go on.
 
 A *Longhorn Node* is Longhorn's own object for the Kubernetes Node of the same name, and can outlast it. Its status is
 written by the *manager*, Longhorn's pod on that Node. It is *live* if it is Ready and its status is current, and *gone*
@@ -44,22 +44,22 @@ from guards.storage.longhorn.state import (
 from guards.storage.steps import Refused
 
 
-def plan_next_changes(state: LonghornState, old: RecordedNode, successor: str) -> list[Change]:
+def plan_next_changes(state: LonghornState, recorded: RecordedNode, successor_name: str) -> list[Change]:
     """Return the changes of the first unfinished stage, or none once all is done. Raise Refused to wait.
 
-    `successor` is the name of the successor's Node, or empty if no Node is to inherit, as after a scale-down.
+    `successor_name` is the name of the successor's Node, or empty if no Node is to inherit, as after a scale-down.
     """
-    if successor:
-        inheritance = _plan_inheritance(state, old, require_live_node(state, successor))
+    if successor_name:
+        inheritance = _plan_inheritance(state, recorded, require_live_node(state, successor_name))
         if inheritance:
             return [inheritance]
 
-    dead_uuids = {uuid for uuid in old.disks_by_uuid if _is_disk_dead(state, uuid)}
+    dead_uuids = {uuid for uuid in recorded.disks_by_uuid if _is_disk_dead(state, uuid)}
     if deletions := _plan_replica_deletions(state, dead_uuids):
         return deletions
-    if replacement := _plan_disk_replacement(state, old, dead_uuids):
+    if replacement := _plan_disk_replacement(state, recorded, dead_uuids):
         return replacement
-    return plan_node_removal(state, old)
+    return plan_node_removal(state, recorded)
 
 
 def require_live_node(state: LonghornState, name: str) -> Node:
@@ -73,22 +73,22 @@ def require_live_node(state: LonghornState, name: str) -> Node:
     return node
 
 
-def has_inherited_disks(node: Node, old: RecordedNode) -> bool:
+def has_inherited_disks(node: Node, recorded: RecordedNode) -> bool:
     """Return whether this is the recorded Longhorn Node itself, or has already been given its disks and tags."""
-    return old.uid in (node.uid, node.annotations.get(INHERITED_ANNOTATION))
+    return recorded.uid in (node.uid, node.annotations.get(INHERITED_ANNOTATION))
 
 
-def _plan_inheritance(state: LonghornState, old: RecordedNode, node: Node) -> Patch | None:
+def _plan_inheritance(state: LonghornState, recorded: RecordedNode, node: Node) -> Patch | None:
     """Return the patch that gives the successor the recorded disks, or None once Longhorn has read them all."""
     _require_synced(state, node)
-    if not has_inherited_disks(node, old):
+    if not has_inherited_disks(node, recorded):
         existing_paths = {disk.path for disk in node.disks}
-        added_specs = (disk.spec for disk in old.disks if disk_path(disk.spec) not in existing_paths)
-        patch = changes.inherit_disks(node, old)
+        added_specs = (disk.spec for disk in recorded.disks if disk_path(disk.spec) not in existing_paths)
+        patch = changes.inherit_disks(node, recorded)
         _require_safe_formatting(state, patch, added_specs)
         return patch
 
-    recorded_paths = {disk_path(disk.spec) for disk in old.disks}
+    recorded_paths = {disk_path(disk.spec) for disk in recorded.disks}
     for disk in node.disks:
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
@@ -158,43 +158,43 @@ def _recreate_database_remedies(state: LonghornState, lost_replicas: list[Replic
     return []
 
 
-def _plan_disk_replacement(state: LonghornState, old: RecordedNode, dead_uuids: set[str]) -> list[Change]:
+def _plan_disk_replacement(state: LonghornState, recorded: RecordedNode, dead_uuids: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
         if state.is_node_deleted(node):  # `plan_node_removal` deletes it with its disks
             continue
-        disks = [disk for disk in node.disks if disk.uuid in dead_uuids]
-        if not disks:
+        dead_disks = [disk for disk in node.disks if disk.uuid in dead_uuids]
+        if not dead_disks:
             continue
 
         _require_synced(state, node)
-        if any(disk.schedulable for disk in disks):  # Longhorn removes only a disabled disk
-            return [changes.disable_disks(node, disks)]
-        swap = changes.swap_disks(node, disks, old)
-        _require_safe_formatting(state, swap, [disk.spec for disk in disks])
+        if any(disk.schedulable for disk in dead_disks):  # Longhorn removes only a disabled disk
+            return [changes.disable_disks(node, dead_disks)]
+        swap = changes.swap_disks(node, dead_disks, recorded)
+        _require_safe_formatting(state, swap, [disk.spec for disk in dead_disks])
         return [swap]
     return []
 
 
-def plan_node_removal(state: LonghornState, old: RecordedNode) -> list[Change]:
+def plan_node_removal(state: LonghornState, recorded: RecordedNode) -> list[Change]:
     """Return the next change that removes the recorded Longhorn Node, if its Kubernetes Node is gone."""
-    node = state.nodes.get(old.node)
-    if node is None or node.uid != old.uid or node.name in state.kubernetes_node_names:
+    node = state.nodes.get(recorded.node)
+    if node is None or node.uid != recorded.uid or node.name in state.kubernetes_node_names:
         return []
     if not state.is_node_deleted(node):
         raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_list_managers_command(state)}")
     _require_synced(state, node)
 
-    unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.disks_by_uuid]
-    replicas = [replica.name for replica in state.replicas if replica.node_name == node.name]
-    if unrecorded_disks or replicas:
+    unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in recorded.disks_by_uuid]
+    replica_names = [replica.name for replica in state.replicas if replica.node_name == node.name]
+    if unrecorded_disks or replica_names:
         raise Refused(
-            f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replicas)}. "
+            f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replica_names)}. "
             "Next: if their data exists elsewhere, delete the Node's replicas, and run: "
             + format_changes(state.namespace, changes.retire_node(node))
         )
 
-    # Longhorn deletes the Node itself when it changes, but gives up after three refusals of its own webhook.
+    # Longhorn tries to delete such a Node by itself, but gives up once its own webhook has refused three times.
     if node.schedulable:  # only a disabled Node can be deleted
         return [changes.disable_node(node)]
     return [changes.delete_node(node)]

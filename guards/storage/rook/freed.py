@@ -40,6 +40,8 @@ _ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN"
 
 
 class _WipeRisk(NamedTuple):
+    """A reason not to wipe the host, and the name under which a user can waive it."""
+
     waiver_name: str
     cause: str
 
@@ -57,10 +59,10 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Ite
 def _check_monitors(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
     """Yield a risk if the monitors have no majority without the hosts to be wiped."""
     monitors = read_daemons(reader, namespace, MONITOR_SELECTOR)
-    total = max(len(monitors), count_monitors(reader, namespace))
+    monitor_count = max(len(monitors), count_monitors(reader, namespace))
     remaining = [monitor for monitor in monitors if monitor.node_name not in wipe.leaving_node_names]
-    has_quorum = 2 * sum(monitor.is_ready for monitor in remaining) > total
-    may_lose_a_monitor = len(remaining) < total
+    has_quorum = 2 * sum(monitor.is_ready for monitor in remaining) > monitor_count
+    may_lose_a_monitor = len(remaining) < monitor_count
     if may_lose_a_monitor and not has_quorum:
         yield _WipeRisk("rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes")
 
@@ -68,24 +70,25 @@ def _check_monitors(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[
 def _check_osds(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_WipeRisk]:
     """Yield each sign that Ceph may still need the OSDs on the hosts to be wiped."""
     osds = reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
-    pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSD_SELECTOR)}
-    leaving_osds = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
+    pods_by_osd = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSD_SELECTOR)}
+    leaving_osds = [osd for osd in osds if _may_be_leaving(osd, pods_by_osd.get(osd.name), wipe)]
     if not leaving_osds:
         return
 
-    missing_osds = [osd for osd in osds if osd in leaving_osds or not _is_running(osd, pods.get(osd.name))]
-    names = join_truncated(osd.name for osd in missing_osds)
+    missing_osds = [osd for osd in osds if osd in leaving_osds or not _is_running(osd, pods_by_osd.get(osd.name))]
+    osd_names = join_truncated(osd.name for osd in missing_osds)
+    # Each Ceph pool must survive without those OSDs. A pool owner is a Rook object whose spec defines pools.
     for kind in POOL_OWNER_KINDS:
-        for owner in reader.list(kind, namespace, ANY_LABELS, dict):
-            if not all(_can_spare(pool, missing_osds) for pool in holds.pool_specs(owner)):
-                name = owner["metadata"]["name"]
-                yield _WipeRisk(name, f"{kind.name} {namespace}/{name} may have no complete copy without {names}")
+        for pool_owner in reader.list(kind, namespace, ANY_LABELS, dict):
+            if not all(_survives_without(pool, missing_osds) for pool in holds.pool_specs(pool_owner)):
+                name = pool_owner["metadata"]["name"]
+                yield _WipeRisk(name, f"{kind.name} {namespace}/{name} may have no complete copy without {osd_names}")
 
     clusters = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, dict)
     if not clusters:
         yield _WipeRisk("rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs")
     for cluster in clusters:
-        if cause := _find_health_risk(cluster, reader.now()):
+        if cause := _describe_health_risk(cluster, reader.now()):
             yield _WipeRisk(parse_health(cluster).ceph_cluster_name, f"Ceph in {namespace} {cause}")
 
 
@@ -99,23 +102,24 @@ def _may_be_leaving(osd: OsdDeployment, pod: CephDaemon | None, wipe: HostWipe) 
         return False
     if pod is not None:
         return pod.node_name in wipe.leaving_node_names
+    # Without a pod, the OSD's host is uncertain, so one that is not running is assumed to be on a wiped host.
     return not osd.is_running or osd.node_selector.get(HOSTNAME_LABEL) in wipe.leaving_node_names
 
 
-def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
+def _survives_without(pool_spec: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
     """Return whether a Ceph pool keeps all its data without these OSDs."""
-    spare = holds.count_spare_copies(pool)
-    if spare is None:  # this part of the spec defines no pool
+    spare_copies = holds.count_spare_copies(pool_spec)
+    if spare_copies is None:  # this part of the spec defines no pool
         return True
-    if pool.get("failureDomain") == "osd":
+    if pool_spec.get("failureDomain") == "osd":
         lost_domains = {osd.name for osd in missing_osds}
     else:
         # An OSD whose host is unknown counts as a host of its own.
         lost_domains = {osd.crush_host or osd.name for osd in missing_osds}
-    return len(lost_domains) <= spare
+    return len(lost_domains) <= spare_copies
 
 
-def _find_health_risk(cluster: Object, now: datetime) -> str:
+def _describe_health_risk(cluster: Object, now: datetime) -> str:
     """Return why the CephCluster's health forbids the wipe, or "" if it does not.
 
     Unlike Rook's other objects, the health covers pools that were made by hand, and a failed disk under a running OSD.

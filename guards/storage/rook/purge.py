@@ -1,10 +1,12 @@
 """Remove the OSDs of a wiped machine, and then what is left of them.
 
-An OSD is the Ceph daemon of one disk. *Purging* it makes Ceph forget it for good, so that is done only after `evidence`
-has proved that all data has enough copies elsewhere. Once all recorded OSDs are purged, their leftovers go: the CRUSH
+An OSD is the Ceph daemon of one disk. *Purging* it makes Ceph forget it for good, so that is done only once it is
+proved that all data has enough copies elsewhere. Once all recorded OSDs are purged, their leftovers go: the CRUSH
 host that grouped them, their Deployments, and their authentication keys.
 
-Ceph reuses the number of a purged OSD, so OSDs are identified by UUID throughout.
+Ceph reuses the number of a purged OSD, so OSDs are identified by UUID throughout. `recorded.osds` has the UUIDs
+that were read before the machine's removal. The toolbox runs `ceph` commands. The `plan_` functions only read, and
+return actions for the caller to apply.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,51 +19,54 @@ from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
 
 
-def leaving_osd_uuids(call: StepContext, recorded: RecordedOsds) -> list[str]:
+def leaving_osd_uuids(context: StepContext, recorded: RecordedOsds) -> list[str]:
     """Return the UUIDs of the OSDs on all machines that the replacement removes. The data must need none of them."""
     uuids = list(recorded.osds)
-    for record in call.other_records:
+    for record in context.other_records:
         uuids += record.get("osds", ())
     return uuids
 
 
 def plan_purges(
-    call: StepContext,
+    context: StepContext,
     toolbox: Toolbox,
-    current_map: OsdMap,
+    osd_map: OsdMap,
     recorded: RecordedOsds,
     deployments: Sequence[OsdDeployment],
 ) -> list[StorageAction]:
     """Return actions to purge the recorded OSDs that Ceph still has. Raise Refused if one may be needed."""
-    osds = current_map.find_osds(recorded.osds)
-    not_purged = f"{format_osds(osds)} in {toolbox.namespace} not purged"
+    osds = osd_map.find_osds(recorded.osds)
+    refusal_prefix = f"{format_osds(osds)} in {toolbox.namespace} not purged"
 
     # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
     running_uuids = {deployment.uuid for deployment in deployments if deployment.is_running}
-    if alive := [osd for osd in osds if osd.is_up or osd.uuid in running_uuids]:
+    if running_osds := [osd for osd in osds if osd.is_up or osd.uuid in running_uuids]:
         raise Refused(
-            f"{not_purged}: {format_osds(alive)} is running, so its disk survived. Next: purge the others by hand; "
+            f"{refusal_prefix}: {format_osds(running_osds)} is running, so its disk survived. "
+            "Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
         )
-    if cause := find_removal_risk(toolbox, current_map, leaving_osd_uuids(call, recorded), call.sleep):
+    if cause := find_removal_risk(toolbox, osd_map, leaving_osd_uuids(context, recorded), context.sleep):
         raise Refused(
-            f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"
+            f"{refusal_prefix}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"
         )
 
-    uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.is_pvc_backed}
-    purgeable = [osd for osd in osds if osd.uuid not in uuids_on_claims]
+    # An OSD on a PersistentVolumeClaim is left to the user, who is told so once all the others are purged.
+    pvc_backed_uuids = {deployment.uuid for deployment in deployments if deployment.is_pvc_backed}
+    purgeable = [osd for osd in osds if osd.uuid not in pvc_backed_uuids]
     if not purgeable:
         numbers = ",".join(str(osd.number) for osd in osds)
         raise Refused(
-            f"{not_purged}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
+            f"{refusal_prefix}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
             f"{toolbox.namespace} rook purge-osd {numbers} --force`"
         )
     return [
-        StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable
+        StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, context, toolbox, recorded, osd))
+        for osd in purgeable
     ]
 
 
-def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
+def _purge(context: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd) -> None:
     """Archive an OSD's crash reports, and purge it.
 
     The reports go first, because they name the OSD by its number, which a new OSD can get after the purge.
@@ -71,12 +76,12 @@ def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd
     """
     new_crashes = toolbox.read_json("crash", "ls-new")
     crash_ids = [crash["crash_id"] for crash in new_crashes if crash["entity_name"] == str(osd)]
-    current_map = read_osd_map(toolbox, recorded.fsid)
+    osd_map = read_osd_map(toolbox, recorded.fsid)
 
     # The command takes a number, which Ceph reuses, so the number must still belong to the recorded UUID.
-    current_numbers = [match.number for match in current_map.find_osds([osd.uuid])]
+    current_numbers = [match.number for match in osd_map.find_osds([osd.uuid])]
     has_lost_number = current_numbers != [osd.number]
-    if has_lost_number or find_other_down_osds(current_map, leaving_osd_uuids(call, recorded)):
+    if has_lost_number or find_other_down_osds(osd_map, leaving_osd_uuids(context, recorded)):
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.format_command('osd tree')}")
 
     for crash_id in crash_ids:
@@ -85,30 +90,30 @@ def _purge(call: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: Osd
 
 
 def plan_cleanup(
-    call: StepContext,
+    context: StepContext,
     toolbox: Toolbox,
-    current_map: OsdMap,
+    osd_map: OsdMap,
     recorded: RecordedOsds,
     deployments: Sequence[OsdDeployment],
 ) -> Iterator[StorageAction]:
     """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
     hosts_in_use = {deployment.crush_host for deployment in deployments if deployment.uuid not in recorded.osds}
-    yield from _plan_host_cleanup(toolbox, current_map, set(recorded.hosts) - hosts_in_use)
+    yield from _plan_host_cleanup(toolbox, osd_map, set(recorded.hosts) - hosts_in_use)
 
     namespace = toolbox.namespace
     for deployment in deployments:
         if deployment.uuid in recorded.osds:
-            client = call.get_write_client()
+            client = context.get_write_client()
             delete = partial(
                 client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.resource_version
             )
             yield StorageAction(f"delete Deployment {namespace}/{deployment.name}", delete)
 
-    yield from plan_key_removals(toolbox, current_map, recorded)
+    yield from plan_key_removals(toolbox, osd_map, recorded)
 
 
-def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[StorageAction]:
+def _plan_host_cleanup(toolbox: Toolbox, osd_map: OsdMap, unused_hosts: set[str]) -> Iterator[StorageAction]:
     """Yield the actions that remove each unused CRUSH host, or clear its `noout` if it still has OSDs."""
     for bucket in toolbox.read_json("osd", "tree")["nodes"]:
         host = bucket["name"]
@@ -117,18 +122,18 @@ def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[
         if not bucket["children"]:  # its flags go with it
             remove_host = partial(_run_osd_command, toolbox, "crush", "rm", host)
             yield StorageAction(f"remove the empty CRUSH host {host}", remove_host)
-        elif host in current_map.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
+        elif host in osd_map.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
             clear_flag = partial(_run_osd_command, toolbox, "unset-group", "noout", host)
             yield StorageAction(f"clear noout of CRUSH host {host}", clear_flag)
 
 
-def plan_key_removals(toolbox: Toolbox, current_map: OsdMap, recorded: RecordedOsds) -> Iterator[StorageAction]:
+def plan_key_removals(toolbox: Toolbox, osd_map: OsdMap, recorded: RecordedOsds) -> Iterator[StorageAction]:
     """Yield the actions that remove the keys of the numbers that the successor's OSDs will get.
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
     """
     keys = {key["entity"] for key in toolbox.read_json("auth", "ls")["auth_dump"]}
-    for number in current_map.next_free_osd_numbers(len(recorded.osds)):
+    for number in osd_map.next_free_osd_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:
             yield StorageAction(
                 f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number)

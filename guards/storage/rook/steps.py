@@ -5,7 +5,8 @@
 - With kept disks, the step before the machine sets `noout`, so that Ceph does not move their data. The step after it
   waits for the same OSDs to return, and clears the flag.
 
-An OSD is the Ceph daemon for one disk, and the toolbox runs `ceph` commands.
+An OSD is the Ceph daemon for one disk, and the toolbox runs `ceph` commands. A `StorageRecord` is `RecordedOsds` as a
+dict, which is stored between the two steps. It is empty for a machine without OSDs.
 
 The step before the machine calls `record` and `prepare`. The step after it calls `discard` for wiped disks or
 `await_return` for kept ones, then `capacity`, `plan_disk_rescan` if OSDs stay missing, and finally `release`.
@@ -43,11 +44,11 @@ from guards.storage.steps import Refused, StepContext, StorageAction, StorageRec
 def record(call: StepContext) -> StorageRecord:
     """Return the identities of the Ceph cluster, and of the OSDs that are pinned to the machine's Node."""
     namespace = call.entry.namespace
-    node = call.hook_values["node"]
-    if not node:
+    node_name = call.hook_values["node"]
+    if not node_name:
         return {}
 
-    labels = _read_node_labels(call, node)
+    labels = _read_node_labels(call, node_name)
     local_deployments = [deployment for deployment in _list_osd_deployments(call) if deployment.is_pinned_to(labels)]
     if not local_deployments:
         return {}
@@ -58,7 +59,8 @@ def record(call: StepContext) -> StorageRecord:
     has_one_fsid = len(fsids) == 1 and bool(fsids[0])
     if not has_one_fsid or not all(uuids):
         raise Refused(
-            f"the OSDs of Node {node} cannot be identified: {namespace} needs one CephCluster with status.ceph.fsid, "
+            f"the OSDs of Node {node_name} cannot be identified: "
+            f"{namespace} needs one CephCluster with status.ceph.fsid, "
             f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
         )
 
@@ -79,11 +81,11 @@ def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """With kept disks, return the actions that set `noout`. Otherwise raise Refused if Ceph needs the OSDs."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
-    current_map = read_osd_map(toolbox, recorded.fsid)
+    osd_map = read_osd_map(toolbox, recorded.fsid)
 
     if call.entry.disks is Disks.KEPT:
-        return noout.plan_set_noout(toolbox, current_map, recorded.osds)
-    if cause := find_removal_risk(toolbox, current_map, purge.leaving_osd_uuids(call, recorded), call.sleep):
+        return noout.plan_set_noout(toolbox, osd_map, recorded.osds)
+    if cause := find_removal_risk(toolbox, osd_map, purge.leaving_osd_uuids(call, recorded), call.sleep):
         raise Refused(
             f"Node {call.hook_values['node']} must not be wiped: {cause}. "
             f"Next: run {toolbox.format_command('health detail')}; every pool needs min_size copies on other hosts"
@@ -95,11 +97,11 @@ def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     """Return the actions that purge the recorded OSDs or, once all are purged, remove their leftovers."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
-    current_map = read_osd_map(toolbox, recorded.fsid)
+    osd_map = read_osd_map(toolbox, recorded.fsid)
     deployments = _list_osd_deployments(call)
-    if current_map.find_osds(recorded.osds):
-        return purge.plan_purges(call, toolbox, current_map, recorded, deployments)
-    return list(purge.plan_cleanup(call, toolbox, current_map, recorded, deployments))
+    if osd_map.find_osds(recorded.osds):
+        return purge.plan_purges(call, toolbox, osd_map, recorded, deployments)
+    return list(purge.plan_cleanup(call, toolbox, osd_map, recorded, deployments))
 
 
 def await_return(call: StepContext, record: StorageRecord) -> None:
@@ -122,15 +124,15 @@ def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
 def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the OSDs that run on the successor."""
     recorded = _parse_record(record)
-    new_node = _read_successor(call)
-    current_map = read_osd_map(open_toolbox(call), recorded.fsid)
-    osd_count = osd_capacity.measure_capacity(new_node, current_map, recorded)
+    successor_node = _read_successor(call)
+    osd_map = read_osd_map(open_toolbox(call), recorded.fsid)
+    measured = osd_capacity.measure_capacity(successor_node, osd_map, recorded)
 
-    # The prepare job explains only a missing Deployment. One that exists has its own remedies.
-    lacks_deployment = len(new_node.local_deployments) < osd_count.expected_count
-    if osd_count.usable_count < osd_count.expected_count and lacks_deployment:
-        return [replace(osd_count, evidence=operator.describe_prepare_job(call))]
-    return [osd_count]
+    # Rook creates an OSD's Deployment after its prepare job has set up the disk, so that job can explain a missing one.
+    lacks_deployment = len(successor_node.local_deployments) < measured.expected_count
+    if measured.usable_count < measured.expected_count and lacks_deployment:
+        return [replace(measured, evidence=operator.describe_prepare_job(call))]
+    return [measured]
 
 
 def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAction]:
@@ -164,16 +166,16 @@ def _read_node_labels(call: StepContext, name: str) -> dict[str, str]:
 
 def _read_successor(call: StepContext) -> successor.SuccessorNode:
     namespace = call.entry.namespace
-    node = call.hook_values.get("successor_node", "")
-    labels = _read_node_labels(call, node) if node else {}
+    node_name = call.hook_values.get("successor_node", "")
+    labels = _read_node_labels(call, node_name) if node_name else {}
     deployments = _list_osd_deployments(call)
-    node_lists = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_storage_nodes)
+    storage_nodes_per_cluster = call.reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_storage_nodes)
     return successor.SuccessorNode(
         namespace=namespace,
-        node_name=node,
+        node_name=node_name,
         labels=labels,
         all_osd_deployments=deployments,
-        storage_node_names=node_lists[0] if node_lists else None,
+        storage_node_names=storage_nodes_per_cluster[0] if storage_nodes_per_cluster else None,
         are_old_osds_discarded=not expects_disks_back(call.entry, call.hook_values),
     )
 

@@ -5,7 +5,8 @@ Only the user knows how the data survives, so each remedy pairs a line with the 
     if the data is outside the machines, add `- {driver: "nfs", data: external}` to the cluster's `volumes`
 
 The advice is either for a `StorageQuestion`, which is a group of volumes or a storage system, or for a single
-node-local volume.
+node-local volume. A question's `volumes` are those that nothing accounts for, and its `selected_volumes` are all that
+the proposed line would apply to. A question about a whole storage system has no volumes.
 """
 
 import json
@@ -38,10 +39,10 @@ def describe_question(question: StorageQuestion) -> str:
         return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
 
     example = _format_claim(question.volumes[0])
-    volumes = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
+    subject = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_single_replica:
-        return f"{volumes} were created with one replica, so the check for their driver cannot guard them"
-    return f"{volumes} {_describe_location(question)}, and nothing accounts for them"
+        return f"{subject} were created with one replica, so the check for their driver cannot guard them"
+    return f"{subject} {_describe_location(question)}, and nothing accounts for them"
 
 
 def _describe_location(question: StorageQuestion) -> str:
@@ -96,7 +97,7 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
     if bound.can_be_external:
         selector = VolumeSelector(bound.backend.driver, bound.volume.storage_class)
         remedies.append(_external_remedy(selector))
-    if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
+    if any(declaration.check and declaration.driver == bound.backend.driver for declaration in policy.declarations):
         copies = "the application's own copies of every claim of its class"
         add_line = line_instruction(bound.class_selector, "check: NAME")
         remedies.append(safe_remedy(f"if your check NAME waits for {copies}, {add_line}"))
@@ -118,17 +119,17 @@ def _external_remedy(selector: VolumeSelector) -> Remedy:
 
 def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
     """Return the remedy that declares one of the user's checks as the protection of these volumes."""
-    check = "NAME"
+    check_name = "NAME"
     if question.selector.storage_class is None:
         copies = "the data's copies"
         if len(policy.cluster_check_names) == 1:
-            check = json.dumps(policy.cluster_check_names[0])
+            check_name = json.dumps(policy.cluster_check_names[0])
     else:
-        # The check of a storage system passes with a single replica, so no check is proposed for a class.
+        # Keep the placeholder: an existing check may watch the storage system, and so pass with a single replica.
         copies = f"the application's own copies of {_format_claim_count(question)}"
 
-    add_line = line_instruction(question.selector, f"check: {check}")
-    return safe_remedy(f"if your check {check} waits for {copies}, {add_line}")
+    add_line = line_instruction(question.selector, f"check: {check_name}")
+    return safe_remedy(f"if your check {check_name} waits for {copies}, {add_line}")
 
 
 def _data_loss_options(question: StorageQuestion) -> list[str]:
@@ -143,11 +144,11 @@ def _data_loss_options(question: StorageQuestion) -> list[str]:
 
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
 
-    disposable = line_instruction(question.selector, "data: disposable")
+    add_disposable_line = line_instruction(question.selector, "data: disposable")
     all_claims = f"{_format_claim_count(question)} ({_format_claim_names(question)})"
     return [
         f"if one claim {condition}, {waiver_instruction(_single_claim_waiver(question))}",
-        f"if {all_claims} and all future ones may be lost, {disposable}",
+        f"if {all_claims} and all future ones may be lost, {add_disposable_line}",
     ]
 
 
@@ -177,6 +178,7 @@ def _format_claim_names(question: StorageQuestion) -> str:
 
 
 def _describe_selector(selector: VolumeSelector) -> str:
+    """Name what is selected. A `storage_class` of None means any class, and "" means volumes without a class."""
     if selector.storage_class:
         return f"StorageClass {printable(selector.storage_class, _MAX_NAME_LENGTH)}"
     driver = printable(selector.driver or "", _MAX_NAME_LENGTH)

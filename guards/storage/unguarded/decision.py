@@ -1,7 +1,8 @@
-"""Decide which bound volumes rollout.yaml does not account for, and whether they hold a run. No I/O.
+"""Decide which bound volumes rollout.yaml does not account for, and whether they block a run. No I/O.
 
-Such volumes are grouped into questions, each of which the user can answer with one more line under `volumes`. A
-question either holds the whole run or is a warning. Apart from that, a node-local volume can hold its own machine.
+A *declaration* is an item under `volumes` in rollout.yaml, such as `{driver: nfs, data: external}`. Volumes that lack
+one are grouped into *questions*, each of which the user can answer with one more declaration. A question either holds
+(blocks) the whole run or is a warning. A node-local volume, which has `node_names`, can also hold its own machine.
 """
 
 from collections.abc import Iterable, Mapping, Set
@@ -38,16 +39,16 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
 
     `covered` has the claims whose node-local volumes a `storage` entry looks after.
     """
-    lines = policy.declarations_by_selector
+    declarations = policy.declarations_by_selector
     candidates = _volumes_to_classify(volumes, covered)
     groups: dict[_QuestionKey, list[BoundVolume]] = {}
-    local = []
+    holding_their_machine = []
     disposable = []
 
     for bound in candidates:
-        declaration = declaration_for(bound, lines, policy)
+        declaration = declaration_for(bound, declarations, policy)
         if bound.node_names and not releases_its_machine(bound, declaration):
-            local.append(bound)
+            holding_their_machine.append(bound)
         is_disposable = declaration is not None and declaration.data is Data.DISPOSABLE
         if policy.compares_workloads and bound.node_names and is_disposable:
             disposable.append(bound)
@@ -55,53 +56,8 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
         if _needs_an_answer(bound, declaration, policy):
             groups.setdefault(_question_key(bound, declaration), []).append(bound)
 
-    questions = _build_questions(groups, _volumes_by_selector(candidates, lines))
-    return UnguardedVolumes(questions, tuple(local), tuple(disposable))
-
-
-def _volumes_to_classify(volumes: Iterable[BoundVolume], covered: Set[str]) -> list[BoundVolume]:
-    """Return the volumes in the order of their claims, without the external and the covered ones."""
-    candidates = []
-    for bound in sorted(volumes, key=lambda bound: bound.volume.claim_key):
-        is_covered = bool(bound.node_names) and bound.volume.claim_key in covered
-        if bound.backend.data_location is DataLocation.EXTERNAL or is_covered:
-            continue
-        candidates.append(bound)
-    return candidates
-
-
-def _volumes_by_selector(
-    volumes: Iterable[BoundVolume], lines: Mapping[VolumeSelector, VolumeDeclaration]
-) -> dict[VolumeSelector, list[BoundVolume]]:
-    """Return the volumes to which a line with each selector would apply."""
-    volumes_by_selector: dict[VolumeSelector, list[BoundVolume]] = {}
-    for bound in volumes:
-        for selector in deciding_selectors(bound, lines):
-            volumes_by_selector.setdefault(selector, []).append(bound)
-    return volumes_by_selector
-
-
-def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:
-    is_single_replica = is_unprotected_single_replica(bound, declaration)
-    selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
-    return _QuestionKey(selector, bound.backend.namespace, bound.is_on_existing_node, is_single_replica)
-
-
-def _build_questions(
-    groups: Mapping[_QuestionKey, list[BoundVolume]], selected: Mapping[VolumeSelector, list[BoundVolume]]
-) -> tuple[StorageQuestion, ...]:
-    """Return a question for each group, sorted by name. `selected` has the volumes that each line would affect."""
-    questions = []
-    for key, members in groups.items():
-        question = StorageQuestion(
-            selector=key.selector,
-            backend=_group_backend(members),
-            volumes=tuple(members),
-            selected_volumes=tuple(selected.get(key.selector, members)),
-            is_single_replica=key.is_single_replica,
-        )
-        questions.append(question)
-    return tuple(sorted(questions, key=lambda question: question.waiver_name))
+    questions = _build_questions(groups, _volumes_by_selector(candidates, declarations))
+    return UnguardedVolumes(questions, tuple(holding_their_machine), tuple(disposable))
 
 
 def holds_rollout(question: StorageQuestion, policy: VolumePolicy, pools: Iterable[str]) -> bool:
@@ -125,8 +81,24 @@ def holds_rollout(question: StorageQuestion, policy: VolumePolicy, pools: Iterab
     return not checked_pools.issuperset(pools)
 
 
+def _volumes_to_classify(volumes: Iterable[BoundVolume], covered_claims: Set[str]) -> list[BoundVolume]:
+    """Return the volumes in the order of their claims, without the external and the covered ones."""
+    candidates = []
+    for bound in sorted(volumes, key=lambda bound: bound.volume.claim_key):
+        is_covered = bool(bound.node_names) and bound.volume.claim_key in covered_claims
+        if bound.backend.data_location is DataLocation.EXTERNAL or is_covered:
+            continue
+        candidates.append(bound)
+    return candidates
+
+
 def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, policy: VolumePolicy) -> bool:
-    """Return whether the volume belongs in a question to the user."""
+    """Return whether the volume belongs in a question to the user.
+
+    A storage entry or a waiver settles the matter. A node-local volume normally holds only its own machine, unless the
+    policy guards all volumes or its data may have moved to other Nodes. Any other volume needs a declaration. Even with
+    one, an unprotected single replica is asked about if it is on no existing Node whose machine could be held.
+    """
     if policy.has_storage_entry(bound.backend.system_name) or policy.waives_claim(bound.volume.claim_key):
         return False
     if bound.node_names:
@@ -140,11 +112,45 @@ def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, 
     return is_unprotected_single_replica(bound, declaration) and not bound.is_on_existing_node
 
 
-def _proposed_selector(bound: BoundVolume) -> VolumeSelector:
-    """Return what a line for this volume selects.
+def _volumes_by_selector(
+    volumes: Iterable[BoundVolume], declarations: Mapping[VolumeSelector, VolumeDeclaration]
+) -> dict[VolumeSelector, list[BoundVolume]]:
+    """Return the volumes to which a declaration with each selector would apply."""
+    volumes_by_selector: dict[VolumeSelector, list[BoundVolume]] = {}
+    for bound in volumes:
+        for selector in deciding_selectors(bound, declarations):
+            volumes_by_selector.setdefault(selector, []).append(bound)
+    return volumes_by_selector
 
-    A driver that spreads data protects all its classes alike. Node-local data depends on the application, so its line
-    is narrower.
+
+def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:
+    is_single_replica = is_unprotected_single_replica(bound, declaration)
+    selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
+    return _QuestionKey(selector, bound.backend.namespace, bound.is_on_existing_node, is_single_replica)
+
+
+def _build_questions(
+    groups: Mapping[_QuestionKey, list[BoundVolume]], volumes_by_selector: Mapping[VolumeSelector, list[BoundVolume]]
+) -> tuple[StorageQuestion, ...]:
+    """Return a question for each group of volumes, sorted by waiver name."""
+    questions = []
+    for key, members in groups.items():
+        question = StorageQuestion(
+            selector=key.selector,
+            backend=_group_backend(members),
+            volumes=tuple(members),
+            selected_volumes=tuple(volumes_by_selector.get(key.selector, members)),
+            is_single_replica=key.is_single_replica,
+        )
+        questions.append(question)
+    return tuple(sorted(questions, key=lambda question: question.waiver_name))
+
+
+def _proposed_selector(bound: BoundVolume) -> VolumeSelector:
+    """Return the selector of the declaration to propose for this volume.
+
+    A driver that spreads data protects all its classes alike, so the whole driver is selected. Whether node-local data
+    survives depends on the application, so only the volume's StorageClass is selected.
     """
     if bound.is_on_existing_node or bound.is_on_unknown_node:
         return bound.class_selector

@@ -47,7 +47,7 @@ BUGS = (
         "tests/rollouts/oracle/test_found.py::test_pod_restart_while_control_plane_is_paused_does_not_fail_run"),
     Bug("verdict-is-forgotten", "guards/steps/saved_state.py", "return last_run.result if is_automatic_retry else None", "return None",
         "tests/rollouts/oracle/test_found.py::test_restarted_pod_exits_with_the_result_that_the_killed_pod_had_stored_in_the_lease"),
-    Bug("refused-unseen", "guards/steps/preflight.py", "if not awaited:", "if True:",
+    Bug("refused-unseen", "guards/steps/preflight.py", "if not wait_reason:", "if True:",
         "tests/rollouts/oracle/test_found.py::test_run_started_just_after_an_api_outage_succeeds_although_some_machine_statuses_are_still_stale"),
     Bug("write-tried-again", "guards/kube/api/calls.py",
         "response = self._exchange(method, path, body, self.new_deadline())", "response = self.read(path, action, body=body)",
