@@ -1,7 +1,10 @@
 """Record which hosts have lost their Machine, and whether each Machine left with a permit.
 
 A run may later reboot a freed host, so that Sidero wipes its disks. It does so only if it had permitted the Machine's
-removal. That is decided once, at the first poll that sees the Machine leave.
+removal. That is decided once, at the first poll that sees the Machine leave. Until then, the `left_with_permit`
+of its `FreedHost` is None.
+
+A host is *occupied* (stage `IN_USE`) while its Machine exists, and *vacated* (`LEFT` or a later stage) once it is gone.
 """
 
 from collections.abc import Mapping
@@ -51,11 +54,11 @@ def with_departures(poll: Poll) -> Poll:
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
     """Return the hosts that are still to be tracked, updated with what has become of their Machines."""
-    machines = {machine.name: machine for machine in poll.snapshot.machines}
+    machines_by_name = {machine.name: machine for machine in poll.snapshot.machines}
     occupied_servers = {machine.server_name for machine in poll.snapshot.machines}
     tracked = {}
     for server_name, host in hosts.items():
-        if machine := machines.get(host.machine_name):
+        if machine := machines_by_name.get(host.machine_name):
             tracked[server_name] = _update_occupied_host(poll, host, machine)
         elif server_name not in occupied_servers and _is_worth_tracking(poll, host):
             tracked[server_name] = _update_vacated_host(poll, host)
@@ -115,8 +118,9 @@ def _had_permits_lapsed(poll: Poll, host: FreedHost, record: Replacement, left_a
             if find_pool_able_to_use(permit, poll.snapshot) is None:
                 return False  # the MachineSet's controller has used it
             permits.append(permit)
-    return bool(permits) and all(_was_revoked_by(permit, left_at) for permit in permits)
+    return bool(permits) and all(_had_lapsed_by(permit, left_at) for permit in permits)
 
 
-def _was_revoked_by(permit: Permit, time: datetime) -> bool:
+def _had_lapsed_by(permit: Permit, time: datetime) -> bool:
+    """Return whether the permit had been revoked for so long at `time` that no late write could still use it."""
     return permit.revoked_at is not None and time - permit.revoked_at >= REVOCATION_GRACE

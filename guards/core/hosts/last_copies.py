@@ -43,12 +43,12 @@ def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
 
 
 def drop_waived_risks(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
-    """Return the first few of the risks that the user has not accepted."""
-    remaining = [risk for risk in risks if not (risk.waiver_name and _is_accepted(poll, risk.waiver_name))]
+    """Return the first few of the risks that the user has not waived."""
+    remaining = [risk for risk in risks if not (risk.waiver_name and _is_risk_waived(poll, risk.waiver_name))]
     return tuple(remaining[:MAX_RISKS])
 
 
-def _is_accepted(poll: Poll, name: str) -> bool:
+def _is_risk_waived(poll: Poll, name: str) -> bool:
     return is_waived(poll.parameters.waive, "last-copy", name)
 
 
@@ -86,7 +86,7 @@ def missing_heartbeat_message(poll: Poll, host: FreedHost) -> str:
 
     The Ready condition is not enough, because a dead machine's Node stays Ready for most of a minute.
     """
-    if _is_accepted(poll, waiver_name_for_host(poll, host)):
+    if _is_risk_waived(poll, waiver_name_for_host(poll, host)):
         return ""
     return next((wait.reason for wait in cluster_heartbeat_waits(poll)), "")
 
@@ -97,13 +97,15 @@ def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
         return ()
     risks = []
     for wait in filter(is_heartbeat_failure, cluster_heartbeat_waits(poll)):
-        fixes = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
-        risks.append(DataRisk(waiver_name=waiver_name_for_host(poll, host), message=wait.reason, remedies=fixes))
+        safe_remedies = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
+        risks.append(
+            DataRisk(waiver_name=waiver_name_for_host(poll, host), message=wait.reason, remedies=safe_remedies)
+        )
     return drop_waived_risks(poll, risks)
 
 
 def awaits_first_heartbeats(poll: Poll) -> bool:
-    """Return whether a new pod is yet to see each kubelet's renewal. That takes seconds, and needs no operator."""
+    """Return whether this pod has yet to see a first heartbeat of some kubelet. That takes only seconds."""
     return any(not is_heartbeat_failure(wait) for wait in cluster_heartbeat_waits(poll))
 
 
@@ -132,7 +134,7 @@ def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
 def is_safe_to_wipe(poll: Poll, host: FreedHost) -> bool:
     """Return whether an operator may be told that a wipe loses nothing."""
     if not host.left_with_permit or host.ready_peer_names is None:
-        return False
+        return False  # the peers' state at the permit is unknown
     if poll.parameters.storage:
         if not needs_storage_read(poll, host) or host.storage_risks is None:
             return False  # there is no current answer from the storage systems

@@ -47,11 +47,11 @@ def hosts_to_contact(poll: Poll) -> list[FreedHost]:
     """Return the hosts to contact now: for a first reboot, or to see what has come of the last one."""
     due = []
     for host in vacated_hosts(poll):
-        needs_request = host.stage is HostStage.RELEASED and not manual_reboot_reason(poll, host)
-        # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
-        waited = timestamp_age(host.reboot_requested_at or host.stage_since, poll)
-        needs_follow_up = host.stage is HostStage.REBOOTED and waited >= REBOOT_RESEND_DELAY
-        if needs_request or needs_follow_up:
+        needs_first_reboot = host.stage is HostStage.RELEASED and not manual_reboot_reason(poll, host)
+        # Follow up even if the successor got another host: this one may have booted its old installation again.
+        time_since_request = timestamp_age(host.reboot_requested_at or host.stage_since, poll)
+        needs_follow_up = host.stage is HostStage.REBOOTED and time_since_request >= REBOOT_RESEND_DELAY
+        if needs_first_reboot or needs_follow_up:
             due.append(host)
     return due
 
@@ -83,6 +83,7 @@ def has_booted_again(host: FreedHost, answer: TalosInstallation) -> bool:
 
 
 def reboots_exhausted_reason(host: FreedHost) -> str:
+    """Return why no further reboot request is sent, or "" if the limit has not been reached."""
     if host.reboot_count >= MAX_REBOOT_REQUESTS:
         return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests"
     return ""
@@ -153,7 +154,7 @@ def etcd_needs_host_reason(answers: TalosAnswers) -> str:
     voter_count = 0
     for view in answers.etcd.values():
         if not isinstance(view, EtcdView):
-            continue
+            continue  # the query failed
         voters = [member for member in view.members if not member.is_learner]
         voter_count = max(voter_count, len(voters))
         if view.leader_id and not view.is_learner and not view.errors:

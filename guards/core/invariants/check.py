@@ -44,21 +44,24 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
         return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
 
     usable = find_usable_permits(snapshot, gate)
+    # Both count available machines that the permit removes, but `lost_replicas` leaves out surplus ones.
     removed_count = count_removed_machines(snapshot, pool, [permit])
     lost_replicas = _count_lost_replicas(snapshot, pool, permit, usable)
-    # A retry removes a failed successor out of turn, and while its own replacement is still open.
+    # In a retry, an operator has asked to replace a failed successor. It need not wait for the control plane to be
+    # up to date, or for open replacements, which include its own.
     is_retry = removed_count == 1 and _targets_named_successor(snapshot, parameters, gate, pool, permit)
-    worst_case = _assume_reboots(snapshot, parameters)
+    with_reboots = _assume_reboots(snapshot, parameters)
 
     violations = []
     if pool.scope is Scope.CONTROL_PLANE:
-        violations.append(_check_quorum(worst_case, pool, permit, usable))
+        violations.append(_check_quorum(with_reboots, pool, permit, usable))
+    # A permit costs at most one replica, and a repair run removes no available machine at all.
     if lost_replicas > 1 or (removed_count > 0 and parameters.repair):
         violations.append(Violation("cost", f"it takes {removed_count} available machines"))
     if lost_replicas > 0:
-        violations.append(_check_budget(worst_case, parameters, pool, usable))
+        violations.append(_check_budget(with_reboots, parameters, pool, usable))
     if lost_replicas > 0 and pool.scope is Scope.WORKERS:
-        violations.append(_check_order(worst_case, usable, is_retry=is_retry))
+        violations.append(_check_order(with_reboots, usable, is_retry=is_retry))
     if removed_count > 0 and not is_retry:
         records = _other_replacements(gate, names_at_risk(snapshot, pool, permit), removed_count)
         violations.append(_check_replacements(snapshot, parameters, pool, usable, records))
@@ -125,8 +128,8 @@ def _find_pool(snapshot: Snapshot, permit: Permit) -> Pool | None:
     """Return the pool that has the permit's Machine or MachineSet, or None."""
     for pool in snapshot.pools:
         # A permit for a later generation would seem to take nothing now, and become usable afterwards.
-        sets = [machine_set for machine_set in pool.machine_sets if machine_set.generation == permit.generation]
-        targets = snapshot.machines_in_pool(pool) if pool.scope is Scope.CONTROL_PLANE else sets
+        machine_sets = [machine_set for machine_set in pool.machine_sets if machine_set.generation == permit.generation]
+        targets = snapshot.machines_in_pool(pool) if pool.scope is Scope.CONTROL_PLANE else machine_sets
         if any(target.uid == permit.uid and is_permit_for(permit, target) for target in targets):
             return pool
     return None
@@ -164,12 +167,12 @@ def _other_replacements(gate: Gate, at_risk: Sequence[str], removed_count: int) 
 
 def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
-    # A run attributes nothing to an update that is older than its timeout.
-    limit = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
+    # A run expects no reboot from an update that is older than the run's timeout.
+    reboot_window = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
     machines = []
     for machine in snapshot.machines:
         updated_at = machine.update_changed_at
-        if updated_at and abs(snapshot.server_time - updated_at) < limit:
+        if updated_at and abs(snapshot.server_time - updated_at) < reboot_window:
             machines.append(replace(machine, ready_status=Ready.UNKNOWN))
         else:
             machines.append(machine)

@@ -2,6 +2,9 @@
 
 A replacement stays open until its soak time, checks and hooks have passed. These safeguards protect data, so a removal
 competes with a replacement only if at least one of their two pools has them.
+
+A replacement has *started* once its machine has begun to leave, and is *upcoming* while it has only a permit or a
+record. `records` are the replacements stored in the RolloutPermit, and `usable` the permits that may still be used.
 """
 
 from collections.abc import Sequence
@@ -57,7 +60,7 @@ def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
     if any(check.pool in (_EVERY_POOL, key) for check in decode_checks(parameters.checks)):
         return True
     if key in parameters.exempt:
-        return False
+        return False  # hooks do not apply to an exempt pool
     phases = (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE)
     return any(select_hook_names(parameters.hooks, phase, [key]) for phase in phases)
 
@@ -84,8 +87,10 @@ def _lacks_worker(record: Replacement) -> bool:
 def _awaits_upgrade(snapshot: Snapshot, control_plane: Pool, record: Replacement) -> bool:
     """Return whether Cluster API creates the record's new worker only after the control plane's upgrade."""
     for pool in snapshot.pools:
-        skips_the_wait = STABLE_CONTROL_PLANE in pool.skipped_preflight_checks or "All" in pool.skipped_preflight_checks
-        if pool_key(pool.scope, pool.name) == record.pool_key and skips_the_wait:
+        skips_preflight = (
+            STABLE_CONTROL_PLANE in pool.skipped_preflight_checks or "All" in pool.skipped_preflight_checks
+        )
+        if pool_key(pool.scope, pool.name) == record.pool_key and skips_preflight:
             return False
     return any(machine.version != control_plane.version for machine in snapshot.machines_in_pool(control_plane))
 
@@ -100,8 +105,9 @@ def _count_upcoming_in_own_pool(
 def _count_upcoming_in_other_pool(
     snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
 ) -> int:
-    successors = {record.successor_name for record in records}
-    permitted_count = _count_new_replacements(snapshot, pool, usable, successors)
+    """Count as for the removal's own pool, but leave out successors, whose replacements are open already."""
+    successor_names = {record.successor_name for record in records}
+    permitted_count = _count_new_replacements(snapshot, pool, usable, successor_names)
     return max(permitted_count, _count_recorded_removals(snapshot, pool, records))
 
 
@@ -114,12 +120,12 @@ def _count_recorded_removals(snapshot: Snapshot, pool: Pool, records: Sequence[R
     return sum(is_available(machine) and machine.name in names for machine in snapshot.machines_in_pool(pool))
 
 
-def _count_new_replacements(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
+def _count_new_replacements(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successor_names: set[str]) -> int:
     """Count the replacements that these permits would open. A successor's replacement is open already."""
     successors_at_risk: set[str] = set()
     unrelated_permits = []  # those that cannot take a successor
     for permit in usable:
-        names = successors.intersection(names_at_risk(snapshot, pool, permit))
+        names = successor_names.intersection(names_at_risk(snapshot, pool, permit))
         if names:
             successors_at_risk.update(names)
         else:

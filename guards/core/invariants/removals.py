@@ -5,6 +5,8 @@ be scaled down, so the prediction follows the order in which a MachineSet delete
 
 For example, a pool of 3 replicas has 3 old machines and 1 new one, all available. A permit to scale the old MachineSet
 to 2 removes one machine, and leaves no replica missing.
+
+The gate has similar functions. These are separate on purpose, so that the invariants check the gate independently.
 """
 
 from collections.abc import Sequence
@@ -23,6 +25,7 @@ class _DeletionRank(NamedTuple):
     """A sort key. A MachineSet deletes the machine with the highest rank first."""
 
     priority: int
+    """2 if marked for deletion, 1 if unhealthy or updating, 0 if healthy, -1 if an in-place update skips it."""
     tie_breaker: float
 
 
@@ -48,16 +51,18 @@ def names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
 
     members = _machines_in_set(snapshot, pool, machine_set.uid)
     ranks = sorted(_deletion_rank(snapshot, pool, machine) for machine in members)
-    # The machines beyond `replicas` are deleted even without this permit, which adds those down to its minimum. Any
-    # machine of the same rank may be picked in their place.
+    # A MachineSet with N replicas keeps `ranks[:N]`. So a permit to scale from 3 to 2 removes `ranks[2:3]`, and any
+    # machine of that rank may be the one that goes.
     removed_ranks = set(ranks[permit.min_replicas : machine_set.replicas])
     available = [machine for machine in members if is_available(machine)]
     return [machine.name for machine in available if _deletion_rank(snapshot, pool, machine) in removed_ranks]
 
 
 def is_available(machine: Machine) -> bool:
-    is_going = machine.deleting_since is not None or machine.is_leaving_etcd or bool(machine.in_place_update_message)
-    return machine.ready_status is Ready.TRUE and not machine.unmet_condition_messages and not is_going
+    is_leaving_or_updating = (
+        machine.deleting_since is not None or machine.is_leaving_etcd or bool(machine.in_place_update_message)
+    )
+    return machine.ready_status is Ready.TRUE and not machine.unmet_condition_messages and not is_leaving_or_updating
 
 
 def is_permit_for(permit: Permit, target: Machine | MachineSet) -> bool:
@@ -114,7 +119,7 @@ def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> _Deletio
     )
     if updates_in_place and (machine.in_place_update_message or not machine.node_name):
         return _DeletionRank(priority=-1, tie_breaker=0)  # an in-place update passes it over
-    if machine.has_delete_annotation:  # these go by name, and no change of health can alter that
+    if machine.has_delete_annotation:  # marked machines go in alphabetical order, whatever their health
         later_name_count = sum(other.name > machine.name for other in snapshot.machines_in_pool(pool))
         return _DeletionRank(priority=2, tie_breaker=later_name_count)
     if machine.has_failed_health_condition or machine.in_place_update_message or not machine.node_name:

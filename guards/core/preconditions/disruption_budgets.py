@@ -25,15 +25,15 @@ def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
     These have a PodDisruptionBudget that currently allows no eviction, or two that may select the same pod.
     """
     namespaces = set()
-    selectors: dict[str, list[Selector]] = {}
+    selectors_by_namespace: dict[str, list[Selector]] = {}
     for budget in budgets:
         if budget.selector is not None:
-            selectors.setdefault(budget.namespace, []).append(budget.selector)
+            selectors_by_namespace.setdefault(budget.namespace, []).append(budget.selector)
             if not allows_eviction_now(budget):
                 namespaces.add(budget.namespace)
 
-    for namespace, in_namespace in selectors.items():
-        if any(first.may_overlap(second) for first, second in combinations(in_namespace, 2)):
+    for namespace, selectors in selectors_by_namespace.items():
+        if any(first.may_overlap(second) for first, second in combinations(selectors, 2)):
             namespaces.add(namespace)
     return sorted(namespaces)
 
@@ -68,8 +68,8 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
 
     It does if Cluster API evicts the pod, and the Eviction API checks budgets for a pod in this state.
     """
-    behavior = pod.labels.get(DRAIN_LABEL, "").lower()
-    opts_out = behavior in ("skip", "wait-completed", "waitcompleted")
+    drain_behavior = pod.labels.get(DRAIN_LABEL, "").lower()
+    opts_out = drain_behavior in ("skip", "wait-completed", "waitcompleted")
     if pod.is_mirror_pod or pod.controller_kind == "DaemonSet" or opts_out:
         return False  # Cluster API does not evict it
     is_inactive = pod.phase == "Pending" or pod.phase in FINISHED_PHASES
@@ -78,13 +78,13 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
 
 def _find_overlap(pod_budgets: Iterable[DisruptionBudget]) -> DrainObstacle | None:
     """Return an obstacle if more than one budget selects the pod."""
-    names = sorted({str(budget) for budget in pod_budgets})
+    names = sorted({str(first_name) for first_name in pod_budgets})
     if len(names) < 2:
         return None
-    budget, other = names[:2]
-    cause = f"selects a pod that {other} selects too, and the Eviction API refuses such a pod"
-    fix = safe_remedy(f"delete {budget} or {other}, or narrow its selector")
-    return DrainObstacle(budget, Status.FAILED, cause=cause, remedy=fix)
+    first_name, second_name = names[:2]
+    cause = f"selects a pod that {second_name} selects too, and the Eviction API refuses such a pod"
+    remedy = safe_remedy(f"delete {first_name} or {second_name}, or narrow its selector")
+    return DrainObstacle(first_name, Status.FAILED, cause=cause, remedy=remedy)
 
 
 def budget_outcomes(

@@ -2,6 +2,9 @@
 
 Each waiting machine is one `HostClaim`. Providers pick any free host, even one that another machine needs, so the
 simulation assumes the worst case for the pool that is being checked.
+
+The claims that `assign_hosts` serves come from this Cluster (`local_claims`), from other Clusters (`foreign_claims`),
+and from pools that will need a spare host later (`spare_claims`). A `HostDemand` says what one pool needs.
 """
 
 from collections.abc import Iterable, Sequence
@@ -29,6 +32,7 @@ def assign_hosts(claims: Iterable[HostClaim], hosts: set[str], pool_hosts: froze
     for claim in fewest_options_first:
         if options := claim.candidate_host_names & remaining:
             contested = options & pool_hosts
+            # `min` only makes the choice deterministic.
             remaining.remove(min(contested or options))
         else:
             unserved.append(claim)
@@ -38,10 +42,15 @@ def assign_hosts(claims: Iterable[HostClaim], hosts: set[str], pool_hosts: froze
 def local_claims(
     snapshot: Snapshot, inventory: Inventory, checked: HostDemand, demands: Sequence[HostDemand]
 ) -> list[HostClaim]:
-    """Return this Cluster's claims. A pool in `demands` has one per replica without a host, even without a Machine."""
+    """Return this Cluster's claims.
+
+    A pool in `demands` has one for each replica without a host, even if its Machine does not exist yet. `checked` is
+    the demand of the pool that is being checked, which is not reported as its own competitor.
+    """
     claims = []
     for demand in demands:
         claim = _unreported_claim(demand) if demand is checked else _competing_claim(snapshot, inventory, demand)
+        # A negative surplus is the number of hosts that the pool lacks.
         missing_host_count = max(0, -demand.surplus)
         claims += [claim] * missing_host_count
     return claims + _claims_of_other_pools(snapshot, inventory, demands)
@@ -62,22 +71,22 @@ def spare_claims(demands: Iterable[HostDemand]) -> list[HostClaim]:
 
 
 def _unreported_claim(demand: HostDemand) -> HostClaim:
-    """Return a claim that takes a host for the pool, but is never reported as a competitor."""
+    """Return a claim that takes a host for the pool. Its empty description keeps it out of the list of competitors."""
     return HostClaim(description="", candidate_host_names=demand.usable_host_names)
 
 
 def _competing_claim(snapshot: Snapshot, inventory: Inventory, demand: HostDemand) -> HostClaim:
     """Return a claim on any host that fits the pool's template, or one of its waiting machines."""
-    members = {machine.name for machine in snapshot.machines_in_pool(demand.pool)}
+    machine_names = {machine.name for machine in snapshot.machines_in_pool(demand.pool)}
     candidates = demand.usable_host_names
     for claim in inventory.pending_claims:
-        if claim.machine_name in members:
+        if claim.machine_name in machine_names:
             candidates |= claim.candidate_host_names
     return HostClaim(description=f"a new machine of {demand.pool}", candidate_host_names=candidates)
 
 
 def _claims_of_other_pools(snapshot: Snapshot, inventory: Inventory, demands: Sequence[HostDemand]) -> list[HostClaim]:
     """Return the claims of this Cluster's machines that are neither deleting nor in a pool of `demands`."""
-    counted = {machine.name for demand in demands for machine in snapshot.machines_in_pool(demand.pool)}
-    others = {machine.name for machine in exclude_deleting(snapshot.machines) if machine.name not in counted}
-    return [claim for claim in inventory.pending_claims if claim.machine_name in others]
+    counted_names = {machine.name for demand in demands for machine in snapshot.machines_in_pool(demand.pool)}
+    other_names = {machine.name for machine in exclude_deleting(snapshot.machines) if machine.name not in counted_names}
+    return [claim for claim in inventory.pending_claims if claim.machine_name in other_names]

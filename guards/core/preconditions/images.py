@@ -139,14 +139,15 @@ def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private:
         invalid = ImageProblem(Status.FAILED, "it is not a valid image reference", "correct it in git")
         return Image("(reference not shown)", (invalid,))
 
-    host = match["host"] or "docker.io"
+    registry_host = match["host"] or "docker.io"
     repository = match["repository"]
-    if host == "docker.io" and "/" not in repository:
+    if registry_host == "docker.io" and "/" not in repository:
+        # Docker Hub keeps its official images under `library/`.
         repository = f"library/{repository}"
-    version = match["digest"] or match["tag"] or "latest"
-    path = f"/{repository}/manifests/{version}"
+    digest_or_tag = match["digest"] or match["tag"] or "latest"
+    path = f"/{repository}/manifests/{digest_or_tag}"
 
-    urls = _list_manifest_urls(host, path, mirrors)
+    urls = _list_manifest_urls(registry_host, path, mirrors)
 
     private_hosts = {_api_host(registry) for registry in private}
     sources: list[str | ImageProblem] = []
@@ -208,7 +209,7 @@ def inconclusive_problem(url: str, cause: str) -> ImageProblem:
 
 
 def check_checksum_file(checksums: bytes, name: str) -> ImageProblem | None:
-    """Return a problem if a checksum file lists files, but not this one. A file with only a checksum fits any."""
+    """Return a problem if the checksum file has no line for the file `name`. A bare checksum applies to any file."""
     lists_files = len(checksums.split()) > 1
     if not lists_files or name.encode() in checksums:
         return None

@@ -2,6 +2,9 @@
 
 They are implemented independently of the decision code. A violation is a bug in this program: no action is taken, and
 the run exits with code 1.
+
+An *order* is the planned reboot or delete of one stuck machine. Each `_check_*` function yields the invariants that it
+would violate, as `name (explanation)`.
 """
 
 from collections.abc import Iterator
@@ -32,7 +35,7 @@ def assert_action_is_safe(order: RemediationOrder, poll: Poll, answers: TalosAns
     violated = [
         *_check_cluster(order, poll, answers),
         *_check_recorded_actions(order, poll, lease_state),
-        *_check_order(order, poll, answers),
+        *_check_target_and_action(order, poll, answers),
     ]
     if violated:
         action = f"{order.step.action} of Machine {order.machine.name}"
@@ -43,7 +46,8 @@ def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime
     """Return whether the snapshot or the Talos responses are too old to show that the peers are available.
 
     The age is measured on both the pod's clock and the API server's, and the larger one counts. The pod's clock alone
-    would miss time during which its host was frozen.
+    would miss time during which its host was frozen. `server_ahead` is how far the server's clock is ahead of the pod's
+    now, and `snapshot.server_clock_offset` how far it was when the snapshot was taken.
     """
     oldest = min(snapshot.taken_at, answers.begun_at)
     age_on_the_pod = now - oldest
@@ -73,16 +77,18 @@ def _check_cluster(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -
 def _check_recorded_actions(order: RemediationOrder, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
     """Yield the invariants that the reboots and deletes in the Lease violate. They include the planned action."""
     planned = (order.machine.uid, order.step.action)
-    actions = []
+    counted_records = []
     for record in lease_state.remediations:
         if record.action is Action.REBOOT and record.state is ActionState.REFUSED:
             continue  # it has done nothing to the machine
-        actions.append(record)
+        counted_records.append(record)
 
-    recent = [record for record in actions if poll.snapshot.taken_at - record.recorded_at < _ACTION_LIMIT_PERIOD]
+    recent = [
+        record for record in counted_records if poll.snapshot.taken_at - record.recorded_at < _ACTION_LIMIT_PERIOD
+    ]
     if len(recent) > poll.parameters.max_remediations:
         yield "action-limit (more actions than maxRemediations)"
-    if sum((record.machine_uid, record.action) == planned for record in actions) != 1:
+    if sum((record.machine_uid, record.action) == planned for record in counted_records) != 1:
         yield "once-only (not exactly one action of this kind on this Machine)"
 
     intended = [
@@ -94,7 +100,7 @@ def _check_recorded_actions(order: RemediationOrder, poll: Poll, lease_state: Le
         yield "recorded-intent (no recorded intent, or more than this one)"
 
 
-def _check_order(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> Iterator[str]:
+def _check_target_and_action(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> Iterator[str]:
     """Yield the invariants that fail because the order has the wrong machine, the wrong action or no evidence."""
     machine = order.machine
     if not _is_in_acting_scope(machine, poll):
@@ -137,20 +143,21 @@ def _have_quorum(peers: list[Machine], answers: TalosAnswers) -> bool:
         return False  # etcd needs three members to survive the loss of one
 
     # Every listed member has a vote, but only those that have responded count as alive.
-    voters = set()
+    voter_ids = set()
     for view in views:
         for member in view.members:
             if member.is_learner:
                 return False  # the membership is changing
-            voters.add(member.id)
+            voter_ids.add(member.id)
 
-    alive = {view.member_id for view in views} & voters
-    if len(voters - alive) > 1:
+    alive_ids = {view.member_id for view in views} & voter_ids
+    if len(voter_ids - alive_ids) > 1:
         return False  # the machine to remediate explains only one silent member
-    return 2 * len(alive) > len(voters)
+    return 2 * len(alive_ids) > len(voter_ids)
 
 
 def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
+    """Return whether the provider's pre-terminate hook is predicted not to remove the machine's etcd member safely."""
     for pool in snapshot.pools:
         for deletion in pool.deletions:
             if deletion.machine_name == machine.name and deletion.unsafe_reason:

@@ -37,7 +37,7 @@ class _Identity:
     def has_name(self, hostname: str) -> bool:
         return any(is_same_host(name, hostname) for name in self.hostnames)
 
-    def is_at(self, host: str) -> bool:
+    def has_name_or_ip(self, host: str) -> bool:
         """Return whether the host of a peer URL, which is a name or an IP address, refers to this machine."""
         if not is_ip(host):
             return self.has_name(host)
@@ -45,7 +45,7 @@ class _Identity:
         return ip_address(host) in machine_ips
 
     def has_peer_url_of(self, member: EtcdMemberInfo) -> bool:
-        return any(self.is_at(host) for host in _peer_hosts(member))
+        return any(self.has_name_or_ip(host) for host in _peer_hosts(member))
 
 
 def match_members(
@@ -61,15 +61,15 @@ def match_members(
     and must each have one. `reported_ids` maps their UIDs to the member ID that each has reported for itself.
     """
     identities = [_identify(machine, answers.get(machine.uid)) for machine in (target, *other_machines)]
-    target_identity, *peers = identities
+    target_identity, *other_identities = identities
     ambiguity_reasons = list(_find_shared_hostnames(identities))
 
     members_by_id = {member.id: member for member in members}
     matched: dict[str, EtcdMemberInfo] = {}
-    for peer in peers:
-        member = members_by_id[reported_ids[peer.machine.uid]]
-        matched[peer.machine.uid] = member
-        ambiguity_reasons += _find_contradictions(peer, member, identities)
+    for identity in other_identities:
+        member = members_by_id[reported_ids[identity.machine.uid]]
+        matched[identity.machine.uid] = member
+        ambiguity_reasons += _find_contradictions(identity, member, identities)
 
     # The target may be unable to report its member, so it gets the one that is left over.
     unclaimed = [member for member in members if member.id not in reported_ids.values()]
@@ -77,8 +77,8 @@ def match_members(
         matched[target.uid] = unclaimed[0]
         ambiguity_reasons += _find_contradictions(target_identity, unclaimed[0], identities)
     elif unclaimed:
-        listed = ", ".join(_describe_member(member) for member in unclaimed)
-        ambiguity_reasons.append(f"{listed} belong to no machine but {target.name}, which has one at most")
+        unclaimed_text = ", ".join(_describe_member(member) for member in unclaimed)
+        ambiguity_reasons.append(f"{unclaimed_text} belong to no machine but {target.name}, which has one at most")
     voter_count = sum(not member.is_learner for member in members)
     return MemberMatches(matched, voter_count, tuple(ambiguity_reasons))
 

@@ -28,8 +28,8 @@ def find_quorum_risks(
 ) -> list[Finding]:
     """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
-    `peers` are all other control-plane machines. `answers` are their Talos API responses, which supply their host
-    names.
+    `peers` are all other control-plane machines. `etcd` has what each reports about etcd, by Machine UID. `answers`
+    are their Talos API responses, which supply their host names.
 
     The same test works for a reboot and for a delete. A delete also removes the etcd member, but a smaller etcd cluster
     never needs a larger quorum.
@@ -44,12 +44,12 @@ def find_quorum_risks(
         return [Finding("Q-unmatched", f"etcd: {reason}") for reason in matches.ambiguity_reasons]
 
     # By now, every member except the target's is known to be healthy.
-    voters = matches.voter_count
-    remaining_voters = voters
+    voter_count = matches.voter_count
+    remaining_count = voter_count
     if target.uid in matches.members_by_machine_uid:
-        remaining_voters -= 1
-    if voters < 2 or remaining_voters < quorum_size(voters):
-        return [Finding("Q-voters", f"etcd has {voters} voting members: without {target.name} there is no quorum")]
+        remaining_count -= 1
+    if voter_count < 2 or remaining_count < quorum_size(voter_count):
+        return [Finding("Q-voters", f"etcd has {voter_count} voting members: without {target.name} there is no quorum")]
     return []
 
 

@@ -10,6 +10,9 @@ A run is declined in one of two ways:
   7 has failed, and the event for generation 7 is delivered again.
 - It is *refused*, and fails with the command to start a run, if a person must decide. For example, generation 8 has had
   no run, but an operator stopped the rollout after that change.
+
+Two stored values show what has had a run. The `RequestRecord` has the latest request, handled generation and stop.
+`LastRun` is the result of the latest run. A `Submission` says how and when the present run was created.
 """
 
 from dataclasses import replace
@@ -44,7 +47,7 @@ def decline_unrequested_run(
 ) -> Result | None:
     """Return the result of a run that must not begin, or None. `last_run` is the result that the Lease keeps."""
     if is_request_of_run(record, run.uid):
-        return None  # preflight runs again after a lost pod and after each wait
+        return None  # already admitted: this check is repeated after a lost pod and after each wait
     if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record):
         return _superseded_result(poll, "a commit, a stop or another run came after the backstop had created this run")
 
@@ -63,8 +66,9 @@ def _decline_triggered_run(
     if record.handled_generation and was_repair:
         last_run = None  # a repair stores the generations that it saw, but does not roll them out
 
+    # The control plane's generation in the event that triggered this run.
     generation = int(poll.parameters.tcp_generation)
-    if generation <= known_generation(record, poll.snapshot) or _has_had_a_run(
+    if generation <= known_generation(record, poll.snapshot) or _last_run_covers(
         control_plane, generation, run, last_run
     ):
         reason = f"generation {generation} has had its run or its stop, so this event starts nothing"
@@ -88,7 +92,7 @@ def _could_change_machines(poll: Poll) -> bool:
     return may_act and poll.snapshot.cluster.control_plane_initialized and has_work_left(poll)
 
 
-def _has_had_a_run(control_plane: Pool, generation: int, run: Submission, last_run: LastRun | None) -> bool:
+def _last_run_covers(control_plane: Pool, generation: int, run: Submission, last_run: LastRun | None) -> bool:
     """Return whether the last run's result shows that this generation has had a run.
 
     The request record can lack that run: an earlier release kept no record, and a run that was started for an earlier
@@ -155,6 +159,6 @@ def _superseded_result(poll: Poll, why: str) -> Result:
 
 
 def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
-    start = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
-    result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(start,)), label=Decision.REFUSED.value)
+    remedy = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
+    result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(remedy,)), label=Decision.REFUSED.value)
     return replace(result, decision=Decision.REFUSED)

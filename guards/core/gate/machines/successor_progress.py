@@ -40,11 +40,12 @@ def with_successor_progress(
         return replace(record, available_at=max(record.gone_at, available_at))
 
     is_replaced = record.gone_at is not None and is_in_service(successor, poll)
-    counts_from = _availability_time(poll, group, record, successor) if is_replaced else None
-    return replace(_with_readiness(poll, record, successor), available_at=counts_from)
+    soak_starts_at = _availability_time(poll, group, record, successor) if is_replaced else None
+    return replace(_with_readiness(poll, record, successor), available_at=soak_starts_at)
 
 
 def _with_readiness(poll: Poll, record: Replacement, successor: Machine) -> Replacement:
+    """Set `successor_was_ready`, or else keep the evidence that the next poll needs to rule out a Ready period."""
     if record.successor_was_ready or _may_have_been_ready(poll, record, successor):
         return replace(record, successor_was_ready=True, node_ready_transition_at=None)
     if successor.node_name and not is_state_unknown(successor):
@@ -57,11 +58,11 @@ def _availability_time(poll: Poll, group: PoolMachines, record: Replacement, suc
     """Return the time from which the soak time and the checks of an available successor count."""
     reported_at = available_since(successor, group.pool)
     required_conditions = required_condition_types(poll.parameters.required_conditions, record.scope)
-    hooks = select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key])
+    after_hooks = select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool_key])
 
     if record.available_at:
         return max(reported_at, record.available_at)
-    if required_conditions or hooks:
+    if required_conditions or after_hooks:
         # It is unknown when `requiredConditions` were all met or the hooks ended, so use the time of this poll.
         return max(reported_at, poll.snapshot.server_time)
     return reported_at
@@ -90,6 +91,7 @@ def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) ->
     if reconnected or was_paused:
         return True  # Cluster API has not observed the Node continuously, so its conditions prove nothing
 
+    # Fact 1: the Ready condition has not changed.
     transition_at = successor.node_ready_since
     if transition_at is not None:
         is_unchanged_since_last_poll = transition_at == record.node_ready_transition_at
@@ -97,7 +99,8 @@ def _may_have_been_ready(poll: Poll, record: Replacement, successor: Machine) ->
         if is_unchanged_since_last_poll or is_unchanged_since_creation:
             return False
 
-    last_seen_at = poll.run_state.never_ready_confirmed_at.get(successor.name)
-    if poll.snapshot.follows_observation_gap or last_seen_at is None:
+    # Fact 2: the run has polled without a gap.
+    confirmed_at = poll.run_state.never_ready_confirmed_at.get(successor.name)
+    if poll.snapshot.follows_observation_gap or confirmed_at is None:
         return True
-    return poll.now - last_seen_at > MAX_POLL_GAP
+    return poll.now - confirmed_at > MAX_POLL_GAP
