@@ -33,26 +33,24 @@ After one failed connection to etcd, the kubeadm provider reports the health of 
 def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
     """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
     poll = situation.poll
-    members = _voting_members(poll)
-    if not members or any(machine.has_only_legacy_conditions for machine in poll.snapshot.machines):
+    members = _probable_members(poll)
+    if not members:
         return
+    if any(machine.has_only_legacy_conditions for machine in poll.snapshot.machines):
+        return  # conditions in Cluster API's old format are not read, so the machines' health is unknown
 
     down_members = [machine for machine in members if _is_member_down(machine, poll)]
     alive_count = len(members) - len(down_members)
-    failure_tolerance = alive_count - quorum_size(len(members))  # how many more members can fail
-    failure_tolerance += _count_still_voting(down_members, poll)
+    voting_count = alive_count + _count_still_voting(down_members, poll)
+    spare_votes = voting_count - quorum_size(len(members))
 
-    if failure_tolerance < 0:
-        suspects = down_members
+    if spare_votes < 0:
         names = join_machine_names(down_members)
         reason = f"{len(down_members)} of {len(members)} etcd members are down or unknown ({names})"
-    elif failure_tolerance == 0 and is_cluster_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
-        suspects = members
+        yield _lost_quorum_error(poll, suspects=down_members, reason=reason)
+    elif spare_votes == 0 and is_cluster_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
         reason = "the workload cluster's API went away while etcd could not spare another member"
-    else:
-        return
-
-    yield _lost_quorum_error(poll, suspects, reason)
+        yield _lost_quorum_error(poll, suspects=members, reason=reason)
 
 
 def _count_still_voting(down_members: list[Machine], poll: Poll) -> int:
@@ -90,8 +88,8 @@ def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insi
     )
 
 
-def _voting_members(poll: Poll) -> list[Machine]:
-    """Return the machines that probably vote: not one that is leaving, nor the newest while it is still starting."""
+def _probable_members(poll: Poll) -> list[Machine]:
+    """Return the machines that are probably in etcd: not one that is leaving, nor the newest while it starts."""
     if not poll.snapshot.cluster.control_plane_initialized:
         return []
 
@@ -111,7 +109,12 @@ def _voting_members(poll: Poll) -> list[Machine]:
 
 
 def _is_member_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine's etcd member may be down. Disk pressure or a readiness gate does not stop it."""
+    """Return whether the machine's etcd member may be down.
+
+    A machine can be down for a reason that does not stop etcd, such as disk pressure or a readiness gate. So a further
+    sign is needed: a state that stays unknown, a failing etcd condition, or a Node that is not Ready. While the cluster
+    is unreachable, an in-place update is such a sign too.
+    """
     if not counts_as_down(machine, poll):
         return False
     if is_state_unknown(machine):

@@ -5,17 +5,15 @@ machine, and the operator reverts the commit. That machine still has the bad spe
 replacement stays open. The retry that takes it back to the earlier spec is said to *finish the revert*.
 
 `retry_remedies` first asks whether the successor seems faulty, and then whether anything else should be tried before a
-retry. If so, the retry loses its mark `finishes_a_revert`, and becomes one remedy among others in `left_open`. A retry
-that keeps the mark gets a warning of its own from `unfinished_revert_notices`.
+retry. If so, it clears `Remedy.finishes_a_revert`, and the retry is listed among the replacement's other remedies.
+A retry that still has that flag gets a warning of its own from `unfinished_revert_notices`.
 """
 
 from collections.abc import Iterator
 
 from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
 from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
-from guards.core.gate.conditions.comparisons import (
-    needs_workload_comparison,
-)
+from guards.core.gate.conditions.comparisons import needs_workload_comparison
 from guards.core.gate.conditions.hooks import find_successor
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
@@ -35,35 +33,35 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
     """
     if situation.active_run:
         return
-    for record in known_open_replacements(situation):
-        for retry in retry_remedies(situation, record):
+    for replacement in known_open_replacements(situation):
+        for retry in retry_remedies(situation, replacement):
             if retry.finishes_a_revert:
-                text = f"The revert is not finished until {record.successor_name} is replaced"
-                finding = Finding("retry", text, remedies=(retry,), key=record.name)
+                text = f"The revert is not finished until {replacement.successor_name} is replaced"
+                finding = Finding("retry", text, remedies=(retry,), key=replacement.name)
                 yield notice_from_finding(Level.WARNING, finding, details=())
 
 
-def retry_remedies(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
+def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Remedy, ...]:
     """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
-    if not _may_need_a_retry(situation, record):
+    if not _may_need_a_retry(situation, replacement):
         return ()
-    retries = suggest_retries(situation.poll, [record])
+    retries = suggest_retries(situation.poll, [replacement])
 
-    if _should_retry_first(situation, record, retries):
+    if _should_retry_first(situation, replacement, retries):
         return retries
     return tuple(drop_revert_priority(retry) for retry in retries)
 
 
-def _should_retry_first(situation: Situation, record: Replacement, retries: tuple[Remedy, ...]) -> bool:
+def _should_retry_first(situation: Situation, replacement: Replacement, retries: tuple[Remedy, ...]) -> bool:
     """Return whether a retry could start now, and would achieve more than an ordinary run."""
     # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
     # before its run, an ordinary run does the same.
-    needs_preparation = any(retry.first for retry in retries)
-    if record.awaits_only_workloads and not needs_preparation:
+    needs_step_before_run = any(retry.first for retry in retries)
+    if replacement.awaits_only_workloads and not needs_step_before_run:
         return False
     if not can_submit(situation) or _has_unrelated_failure(situation):
         return False
-    return not _successor_seemed_healthy(situation, record)
+    return not _successor_seemed_healthy(situation, replacement)
 
 
 def _has_unrelated_failure(situation: Situation) -> bool:
@@ -81,9 +79,9 @@ def _has_unrelated_failure(situation: Situation) -> bool:
     return False
 
 
-def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool:
+def _successor_seemed_healthy(situation: Situation, replacement: Replacement) -> bool:
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
-    if record.departures_awaiting_hooks:  # its afterMachine hooks have yet to succeed
+    if replacement.departures_awaiting_hooks:  # its afterMachine hooks have yet to succeed
         return False
     last_run = situation.lease_state.last_run
     if last_run and any(cause.key == NO_FAILING_CHECK for cause in last_run.result.causes):
@@ -96,18 +94,18 @@ def _successor_seemed_healthy(situation: Situation, record: Replacement) -> bool
     return has_timed_wait and not any(is_failing_check(wait) for wait in run_state.waits)
 
 
-def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
+def _may_need_a_retry(situation: Situation, replacement: Replacement) -> bool:
     """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
     poll = situation.poll
-    successor = find_successor(poll, record)
-    checks = checks_for_pools(poll, [record.pool_key])
-    has_pending_hooks = bool(record.departures_awaiting_hooks)
+    successor = find_successor(poll, replacement)
+    checks = checks_for_pools(poll, [replacement.pool_key])
+    has_pending_hooks = bool(replacement.departures_awaiting_hooks)
     if successor and successor.outdated_reasons:
-        return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, record)
+        return has_pending_hooks or bool(checks) or needs_workload_comparison(poll, replacement)
 
     for check in checks:
         reading = poll.snapshot.check_readings.get(check)
-        if reading and reading.passing_since is None:
+        if reading and reading.passing_since is None:  # the check is failing
             return True
     failure = last_failure(situation)
     has_hook_failed = failure is not None and "hook" in failure.refusal_rule_ids

@@ -156,14 +156,14 @@ def parse_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
     phase = get_str(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
-    blocked_essential_steps = _find_blocked_essential_steps(workflow)
+    blocked_essential_nodes = _find_blocked_essential_nodes(workflow)
     # A blocked step that every run needs explains more than a blocked hook.
-    blocked_nodes = blocked_essential_steps
+    blocked_nodes = blocked_essential_nodes
     if not blocked_nodes:
         blocked_nodes = [node for node in nodes_by_id(workflow).values() if _is_blocked(node)]
 
     parameters = dict(_parameters(workflow))
-    generation = parameters.get("tcpGeneration", "")
+    trigger_generation = parameters.get("tcpGeneration", "")  # "tcp" stands for TalosControlPlane
     cluster_namespace = parameters.get("clusterNamespace", "")
     cluster_name = parameters.get("clusterName", "")
 
@@ -179,14 +179,14 @@ def parse_run(workflow: Object) -> Run:
         name=require_str(workflow, "metadata", "name"),
         uid=require_str(workflow, "metadata", "uid"),
         scope=get_label(workflow, "capi-rollout/scope") or "",
-        trigger_generation=generation,
-        submitted_by=_creator(workflow),
+        trigger_generation=trigger_generation,
+        submitted_by=_submitted_by(workflow),
         created_at=creation_time(workflow),
         started_at=get_time(workflow, "status", "startedAt"),
         ended_at=get_time(workflow, "status", "finishedAt"),
         phase=phase,
-        current_step_name=_current_step(steps, suspension, queued_since),
-        blocked_reason=_blocking_message(workflow, phase, blocked_nodes),
+        current_step_name=_current_step_name(steps, suspension, queued_since),
+        blocked_reason=_blocked_reason(workflow, phase, blocked_nodes),
         result=result,
         replaced_count=count_replaced_machines(workflow) if result else None,
         parameters=parameters,
@@ -195,12 +195,12 @@ def parse_run(workflow: Object) -> Run:
         queued_since=queued_since,
         is_suspended_in_argo=result is None and is_suspended(workflow),
         shutdown_strategy=get_str(workflow, "spec", "shutdown"),
-        origin=read_origin(workflow, generation),
+        origin=read_origin(workflow, trigger_generation),
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
-        has_pod_start_failure=bool(blocked_essential_steps),
+        has_pod_start_failure=bool(blocked_essential_nodes),
         approval_ids=frozenset() if result else read_given_approvals(workflow),
-        last_step_at=_last_activity(steps),
+        last_step_at=_last_step_time(steps),
         mutex_holder=find_blocking_workflow(workflow, cluster_namespace, cluster_name),
         failed_hook_and_node_id=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,
         failed_step=next(filter(has_failed_permanently, steps), None),
@@ -208,7 +208,7 @@ def parse_run(workflow: Object) -> Run:
     )
 
 
-def _find_blocked_essential_steps(workflow: Object) -> list[Object]:
+def _find_blocked_essential_nodes(workflow: Object) -> list[Object]:
     blocked_nodes = filter(_is_blocked, list_argo_nodes(workflow))
     return [node for node in blocked_nodes if get_str(node, "templateName") in ESSENTIAL_STEPS]
 
@@ -221,7 +221,7 @@ def _did_nothing(workflow: Object, steps: list[StepResult]) -> bool:
     return decisions == [Decision.SUPERSEDED]
 
 
-def _current_step(
+def _current_step_name(
     steps: list[StepResult], suspension: suspensions.Suspension | None, queued_since: datetime | None
 ) -> str:
     """Return the name of the step in which the run is suspended, running or queued, or "" if there is none."""
@@ -233,7 +233,7 @@ def _current_step(
     return QUEUE_TEMPLATE if queued_since else ""
 
 
-def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
+def _blocked_reason(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
     if blocked_nodes:
         return _node_message(blocked_nodes[-1])
     if phase == "Pending":  # such as a Workflow that waits for its mutex
@@ -241,7 +241,7 @@ def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object])
     return ""
 
 
-def _last_activity(steps: list[StepResult]) -> datetime | None:
+def _last_step_time(steps: list[StepResult]) -> datetime | None:
     times = []
     for step in steps:
         for key in _TIMESTAMP_KEYS:
@@ -268,7 +268,7 @@ def _node_message(node: Object) -> str:
     return f"{hook_phase} hook {match['hook']}: {message}"
 
 
-def _creator(workflow: Object) -> str:
+def _submitted_by(workflow: Object) -> str:
     """Return the user who submitted the run, or "" if unknown.
 
     The Argo Server's creator labels take precedence over the CLI's annotation, because a run resubmitted in Argo keeps

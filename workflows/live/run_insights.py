@@ -25,15 +25,13 @@ A run renews the Lease every 15 s. The rest of the time allows for a pod restart
 
 def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
     """Warn if machines are being replaced while no run is polling."""
-    run = situation.active_run
-    snapshot = situation.poll.snapshot
-    is_idle_in_enforce_mode = run is None and situation.poll.parameters.enforce
-    if not unpaused_rolling_pools(snapshot) or is_idle_in_enforce_mode:
+    if not unpaused_rolling_pools(situation.poll.snapshot):
         return
-
-    if run is not None:
-        yield from _stopped_polling_notices(situation, run)
+    if situation.active_run:
+        yield from _stopped_polling_notices(situation, situation.active_run)
         return
+    if situation.poll.parameters.enforce:
+        return  # without a run, no further permit is granted
 
     remedies = []
     if can_submit(situation):
@@ -77,14 +75,14 @@ def _unmonitored_since(situation: Situation) -> datetime | None:
         machines = situation.poll.snapshot.machines_in_pool(pool)
         activity_times += [machine.deleting_since for machine in machines if machine.deleting_since]
         # A machine that is newer than every outdated one was created by this rollout.
-        newest_outdated = max((machine.created_at for machine in machines if machine.outdated_reasons), default=None)
-        if newest_outdated:
-            activity_times += [machine.created_at for machine in machines if machine.created_at > newest_outdated]
+        newest_outdated_at = max((machine.created_at for machine in machines if machine.outdated_reasons), default=None)
+        if newest_outdated_at:
+            activity_times += [machine.created_at for machine in machines if machine.created_at > newest_outdated_at]
 
-    began = min(activity_times, default=None)
-    if began and situation.run and situation.run.ended_at:
-        return max(began, situation.run.ended_at)
-    return began
+    rollout_began_at = min(activity_times, default=None)
+    if rollout_began_at and situation.run and situation.run.ended_at:
+        return max(rollout_began_at, situation.run.ended_at)
+    return rollout_began_at
 
 
 def queue_notices(situation: Situation) -> Iterator[Insight]:
@@ -94,10 +92,9 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
         return
 
     if run.queued_since:
-        ongoing_wait = QueuePeriod(run.queued_since, None)
-        impact = "No timeout runs, and the gate holds the rollout."
-        if situation.unintended_gate_gaps or gate_of(situation.poll.snapshot).not_found_message:
-            impact = "No timeout runs."
+        ongoing_wait = QueuePeriod(run.queued_since, None)  # it has no end yet
+        is_gate_faulty = situation.unintended_gate_gaps or gate_of(situation.poll.snapshot).not_found_message
+        impact = "No timeout runs." if is_gate_faulty else "No timeout runs, and the gate holds the rollout."
         yield Insight(
             level=Level.INFO,
             what=f"Run {run.name} {ongoing_wait}",

@@ -1,4 +1,8 @@
-"""Rendering of a Status as text, for a terminal of any width or a pipe."""
+"""Rendering of a Status as text, for a terminal of any width or a pipe.
+
+The output has a header, tables of the pools, machines and open replacements, and then the notices (`Insight`).
+All ages count up to `status.looked_at`, the time of the poll.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
@@ -42,9 +46,9 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     yield from _pool_table(status, width)
     yield from _machine_table(status, width, wide)
     yield from _replacement_table(status, width)
-    for insight in status.insights:
+    for notice in status.insights:
         yield _BLANK_LINE
-        yield from render_notice(insight, status.looked_at, width)
+        yield from render_notice(notice, status.looked_at, width)
 
 
 def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
@@ -60,8 +64,8 @@ def _header(status: Status) -> Iterator[StyledLine]:
     if status.gate:
         title.append(_gate_label(status.gate))
     if status.left:
-        left = format_rough_duration(timedelta(seconds=status.left.seconds))
-        title.append(f"about {left} left, based on {status.left.source.label}")
+        time_left = format_rough_duration(timedelta(seconds=status.left.seconds))
+        title.append(f"about {time_left} left, based on {status.left.source.label}")
     yield "   ".join(title), "bold"
 
     if status.run:
@@ -86,7 +90,8 @@ def _gate_label(gate: GateStatus) -> str:
 
 
 def _run_line(run: RunStatus, now: datetime) -> str:
-    if run.exit is not None:
+    has_ended = run.exit is not None
+    if has_ended:
         ago = format_rough_duration(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
 
@@ -147,9 +152,9 @@ def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
 def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLine]:
     """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
     in_transition = [machine for machine in status.machines if machine.phase not in STEADY_PHASES]
-    queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
+    outdated = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]
-    steady = queued + done if wide else queued[:MAX_QUEUED_ROWS]
+    steady = (outdated + done) if wide else outdated[:MAX_QUEUED_ROWS]
     shown = in_transition + steady
 
     if shown:
@@ -157,8 +162,8 @@ def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLin
         rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
         styles = ["dim" if machine.phase in STEADY_PHASES else _PLAIN_STYLE for machine in shown]
         yield from _table(rows, styles, width)
-    if len(queued) > MAX_QUEUED_ROWS and not wide:
-        yield f"and {len(queued) - MAX_QUEUED_ROWS} more to be replaced", "dim"
+    if len(outdated) > MAX_QUEUED_ROWS and not wide:
+        yield f"and {len(outdated) - MAX_QUEUED_ROWS} more to be replaced", "dim"
 
 
 def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
@@ -182,11 +187,11 @@ def _replacement_table(status: Status, width: int) -> Iterator[StyledLine]:
         return
     heading = ("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR")
     rows = []
-    for record in status.gate.replacements:
-        name = printable(record.name, _MAX_NAME_CHARS)
-        successor = printable(record.successor, _MAX_NAME_CHARS)
-        age = format_rough_duration(status.looked_at - record.opened_at)
-        rows.append((name, successor, age, printable(record.waiting_for, _MAX_MESSAGE_CHARS)))
+    for replacement in status.gate.replacements:
+        name = printable(replacement.name, _MAX_NAME_CHARS)
+        successor = printable(replacement.successor, _MAX_NAME_CHARS)
+        age = format_rough_duration(status.looked_at - replacement.opened_at)
+        rows.append((name, successor, age, printable(replacement.waiting_for, _MAX_MESSAGE_CHARS)))
     yield from _table([heading, *rows], [_PLAIN_STYLE] * len(rows), width)
 
 
@@ -197,18 +202,18 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
         yield from _styled(lines, style)
 
 
-def render_notice(insight: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
+def render_notice(notice: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
     """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
-    mark, style = LEVEL_MARKS[insight.level]
-    message = printable(insight.cause if insight.choices else insight.what, _MAX_MESSAGE_CHARS)
-    if insight.since and now:
-        message += f" (for {format_rough_duration(now - insight.since)})"
-    if insight.rule:
-        message += f" [{insight.rule}]"
+    mark, style = LEVEL_MARKS[notice.level]
+    message = printable(notice.cause if notice.choices else notice.what, _MAX_MESSAGE_CHARS)
+    if notice.since and now:
+        message += f" (for {format_rough_duration(now - notice.since)})"
+    if notice.rule:
+        message += f" [{notice.rule}]"
 
     yield from _styled(wrap_text(f"{mark} {message}", width), style)
-    yield from _styled(wrap_text(f"  {insight.impact}", width))
-    for choice in insight.choices:
+    yield from _styled(wrap_text(f"  {notice.impact}", width))
+    for choice in notice.choices:
         yield from _styled(wrap_text(f"  - {printable(choice, _MAX_MESSAGE_CHARS)}", width, " " * 4))
-    for command in insight.commands:
+    for command in notice.commands:
         yield f"    {with_invoked_name(command)}", COMMAND_STYLE

@@ -43,7 +43,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         run_status = build_run_status(situation.run, situation.run_namespace, situation.lease_holder)
 
     pools = pools_in_order(situation.poll) if snapshot.gate else snapshot.pools
-    rotation = find_held_rotation(situation.poll)
+    certificate_rotation = find_held_rotation(situation.poll)
     return Status(
         cluster=snapshot.cluster.name,
         namespace=snapshot.cluster.namespace,
@@ -57,17 +57,18 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         insights=sort_by_severity((*collect_notices(situation), *volume_notices)),
         safeguards=summarize_safeguards(situation),
         gate=build_gate_status(situation, situation.poll_with_run_scope),
-        certificates_expire_at=rotation.expires_at if rotation else None,
+        certificates_expire_at=certificate_rotation.expires_at if certificate_rotation else None,
         explain=cli_command("explain", situation),
     )
 
 
 def _old_and_target_versions(snapshot: Snapshot) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    rolling_pools = [pool for pool in snapshot.pools if is_outdated(snapshot, pool)]
-    target_pools = rolling_pools or snapshot.pools
+    """Return the versions that the rollout leaves and goes to. Without one, the current versions are the targets."""
+    outdated_pools = [pool for pool in snapshot.pools if is_outdated(snapshot, pool)]
+    target_pools = outdated_pools or snapshot.pools
     target_versions = sort_versions(pool.version for pool in target_pools)
     running_versions: list[str] = []
-    for pool in rolling_pools:
+    for pool in outdated_pools:
         running_versions += [machine.version for machine in snapshot.machines_in_pool(pool)]
     old_versions = [version for version in sort_versions(running_versions) if version not in target_versions]
     return tuple(old_versions), target_versions
@@ -83,7 +84,8 @@ def _sorted_machines(poll: Poll) -> Iterable[Machine]:
         for pool in pools_in_order(poll):
             outdated += outdated_in_deletion_order(poll.snapshot, pool)
     positions = {machine.uid: position for position, machine in enumerate(outdated)}
-    return sorted(poll.machines, key=lambda machine: positions.get(machine.uid, -1))
+    before_all_outdated = -1
+    return sorted(poll.machines, key=lambda machine: positions.get(machine.uid, before_all_outdated))
 
 
 def sort_versions(versions: Iterable[str]) -> tuple[str, ...]:
@@ -93,7 +95,7 @@ def sort_versions(versions: Iterable[str]) -> tuple[str, ...]:
 
 def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
     machines = situation.poll.snapshot.machines_in_pool(pool)
-    up_to_date = sum(not machine.outdated_reasons and machine.deleting_since is None for machine in machines)
+    up_to_date_count = sum(not machine.outdated_reasons and machine.deleting_since is None for machine in machines)
     available_count = sum(is_available(machine) for machine in machines)
     return PoolStatus(
         kind=pool.kind,
@@ -101,7 +103,7 @@ def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
         scope=pool.scope,
         replicas=pool.replicas,
         ready=sum(machine.ready_status is Ready.TRUE for machine in machines),
-        updated=up_to_date - pool.manual_delete_count,  # with the OnDelete strategy, these await deletion by hand
+        updated=up_to_date_count - pool.manual_delete_count,  # with the OnDelete strategy, these await deletion by hand
         deleting=sum(machine.deleting_since is not None for machine in machines),
         down=max(0, pool.replicas - available_count),
         allowed=max_unavailable_in(situation.poll, pool.scope),
@@ -110,10 +112,12 @@ def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
 
 def build_time_left(situation: Situation) -> TimeLeft | None:
     """Estimate the rollout's remaining time. Return None if nothing is left or there is no estimate."""
-    left = estimate_time_left(situation.poll, situation.pool_timings)
-    if left is None:
+    estimate = estimate_time_left(situation.poll, situation.pool_timings)
+    if estimate is None:
         return None
-    return TimeLeft(seconds=int(left.remaining.total_seconds()), machines=left.sample_size, source=left.source)
+    return TimeLeft(
+        seconds=int(estimate.remaining.total_seconds()), machines=estimate.sample_size, source=estimate.source
+    )
 
 
 def _machine_status(situation: Situation, machine: Machine) -> MachineStatus:

@@ -48,21 +48,22 @@ def stop_notices(situation: Situation) -> Iterator[Insight]:
     if stopped_at is None or not has_work_left(situation.poll):
         return
 
-    undone_steps = list_unfinished_steps(situation)
+    unfinished_steps = list_unfinished_steps(situation)
     change_times = [pool.spec_changed_at for pool in situation.poll.snapshot.pools if pool.spec_changed_at]
     has_newer_spec = any(changed_at > stopped_at for changed_at in change_times)
-    if has_newer_spec and not undone_steps:
+    if has_newer_spec and not unfinished_steps:
         return  # the pending work comes from a later commit, not from the stop
-    yield _stop_notice(situation, stopped_at, undone_steps)
+    yield _stop_notice(situation, stopped_at, unfinished_steps)
 
 
-def _stop_notice(situation: Situation, stopped_at: datetime, undone_steps: list[str]) -> Insight:
-    is_held = are_all_pools_gated(situation.poll.snapshot)
-    subject = "The rollout" if is_held else "The last run"  # without the gate, the rollout goes on
-    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *undone_steps)
-    headline = "The rollout was stopped"
+def _stop_notice(situation: Situation, stopped_at: datetime, unfinished_steps: list[str]) -> Insight:
+    is_gated = are_all_pools_gated(situation.poll.snapshot)
+    subject = "The rollout" if is_gated else "The last run"  # without the gate, the rollout goes on
+    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *unfinished_steps)
     if finishable_replacements(situation):
-        headline += " in the middle of a machine"
+        headline = "The rollout was stopped in the middle of a machine"
+    else:
+        headline = "The rollout was stopped"
 
     failure = last_failure(situation)
     # If the run has failed, the notice about that failure gives the remedies.
@@ -70,7 +71,7 @@ def _stop_notice(situation: Situation, stopped_at: datetime, undone_steps: list[
     remedies = () if has_failed else remedies_after_stop(situation)
     choices = ", or to ".join(remedy.text for remedy in remedies)
     return Insight(
-        level=Level.WARNING if is_held else Level.INFO,
+        level=Level.WARNING if is_gated else Level.INFO,
         rule="stopped",
         what="; ".join(details),
         impact=f"To {choices}:" if remedies else "",
@@ -86,11 +87,11 @@ def _stopped_at(situation: Situation) -> datetime | None:
     A run of an earlier release does not record a stop in the Lease, so its Workflow is consulted instead. Nor does it
     clear a recorded stop, so a stop no longer counts once such a run has followed it.
     """
-    run_stopped_at = _workflow_stopped_at(situation)
+    workflow_stopped_at = _workflow_stopped_at(situation)
     request_record = situation.request_record
     if request_record.run_ending is not Ending.STOPPED or request_record.stopped_at is None:
-        return run_stopped_at
-    if run_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
+        return workflow_stopped_at
+    if workflow_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
         return None
     return request_record.stopped_at
 
@@ -107,6 +108,7 @@ def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:
     last_run = situation.lease_state.last_run
     if last_run is None or last_run.recorded_at <= stopped_at:
         return False
+    # Only an earlier release lacks `stop --after-machine`.
     return last_run.exit == Exit.DONE or not supports_stop_after_machine(situation)
 
 
@@ -115,20 +117,24 @@ def finishable_replacements(situation: Situation) -> list[Replacement]:
 
     Unlike a run's `replacements_to_finish`, this includes stored records that the CLI cannot infer.
     """
-    return [record for record in known_open_replacements(situation) if not awaits_control_plane(situation.poll, record)]
+    return [
+        replacement
+        for replacement in known_open_replacements(situation)
+        if not awaits_control_plane(situation.poll, replacement)
+    ]
 
 
 def list_unfinished_steps(situation: Situation) -> list[str]:
-    """Return the steps that a stop has left out, and the preparations of machines that did not go."""
+    """Return the steps that a stop has left out, and the before hooks of machines that were not removed."""
     staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
     run_state = situation.lease_state.run_state
     preparations = run_state.preparations if run_state else {}
-    unused = {name: preparation for name, preparation in preparations.items() if name in staying_names}
+    unused_preparations = {name: preparation for name, preparation in preparations.items() if name in staying_names}
 
     steps = describe_unfinished_steps(
         situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
     )
-    return [*steps, *describe_unused_preparations(unused)]
+    return [*steps, *describe_unused_preparations(unused_preparations)]
 
 
 def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
@@ -142,7 +148,7 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     text = CONTINUE_ROLLOUT_TEXT
     if unacknowledged_failures(situation):
         text = f"acknowledge the failure and {text}"
-    whole_rollout = new_run_remedy(continue_command(situation), text=text)
+    continue_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
     repair_runs = offered_repair_runs(situation.poll) if are_all_pools_gated(situation.poll.snapshot) else []
@@ -150,8 +156,8 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
 
     if can_finish_machine(situation):
         finish_machine = safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine"))
-        return *repairs, finish_machine, whole_rollout
-    return *repairs, whole_rollout
+        return *repairs, finish_machine, continue_rollout
+    return *repairs, continue_rollout
 
 
 def can_finish_machine(situation: Situation) -> bool:

@@ -41,8 +41,9 @@ def estimate_time_left(poll: Poll, timings_by_pool: TimingsByPool) -> TimeEstima
     if overdue_waits(poll):
         return None
 
-    unfinished = [pool for pool in poll.snapshot.pools if _is_unfinished(poll.snapshot, pool)]
-    estimates = {pool: _pool_time_left(poll, timings_by_pool, pool) for pool in unfinished}
+    # Pools outside the run's scope (`poll.pools`) are included, because workers may wait for the control plane.
+    unfinished_pools = [pool for pool in poll.snapshot.pools if _is_unfinished(poll.snapshot, pool)]
+    estimates = {pool: _pool_time_left(poll, timings_by_pool, pool) for pool in unfinished_pools}
     if are_all_pools_gated(poll.snapshot):
         return _sequential_time_left(poll, estimates)
     return _parallel_time_left(poll, estimates)
@@ -63,18 +64,19 @@ def _parallel_time_left(poll: Poll, estimates: Mapping[Pool, TimeEstimate | None
 
 def _sequential_time_left(poll: Poll, estimates: Mapping[Pool, TimeEstimate | None]) -> TimeEstimate | None:
     """Estimate the time left in enforce mode. The source and sample size are those of the last pool."""
-    unfinished = [pool for pool in pools_in_order(poll) if pool in estimates and pool in poll.pools]
-    known: dict[Pool, TimeEstimate] = {}
-    for pool in unfinished:
+    unfinished_pools = [pool for pool in pools_in_order(poll) if pool in estimates and pool in poll.pools]
+    known_estimates: dict[Pool, TimeEstimate] = {}
+    for pool in unfinished_pools:
         estimate = estimates[pool]
         if estimate is None:
             return None
-        known[pool] = estimate
-    if not known:
+        known_estimates[pool] = estimate
+    if not known_estimates:
         return None
 
-    total = estimate_total_time(poll, {pool: known[pool].remaining for pool in unfinished})
-    return replace(known[unfinished[-1]], remaining=total)
+    total = estimate_total_time(poll, {pool: known_estimates[pool].remaining for pool in unfinished_pools})
+    last_pool = unfinished_pools[-1]
+    return replace(known_estimates[last_pool], remaining=total)
 
 
 def _is_unfinished(snapshot: Snapshot, pool: Pool) -> bool:
@@ -91,8 +93,8 @@ def _add_control_plane_time(
     estimate = estimates[pool]
     if estimate is None or not waits_for_control_plane(snapshot, pool):
         return estimate
-    for other, control_plane_estimate in estimates.items():
-        if other.scope is Scope.CONTROL_PLANE:
+    for other_pool, control_plane_estimate in estimates.items():
+        if other_pool.scope is Scope.CONTROL_PLANE:
             if control_plane_estimate is None:
                 return None
             estimate = replace(estimate, remaining=estimate.remaining + control_plane_estimate.remaining)
@@ -132,7 +134,7 @@ def _machine_time_left(
     if phase is Phase.OUTDATED:
         return replacement_time
 
-    began = phase_started_at(machine)
-    elapsed = snapshot.server_time - began if began else timedelta(0)
-    expected = replacement_time if phase is Phase.DELETING else startup_time
-    return max(timedelta(0), expected - elapsed)
+    started_at = phase_started_at(machine)
+    elapsed = snapshot.server_time - started_at if started_at else timedelta(0)
+    expected_duration = replacement_time if phase is Phase.DELETING else startup_time
+    return max(timedelta(0), expected_duration - elapsed)

@@ -51,7 +51,7 @@ Their names must fit into the environment variable with the step's inputs, and t
 @isolate_hera_context
 def workflow_template(site: Site) -> Manifest:
     """Return the backstop's WorkflowTemplate. It has one step, or parallel ones for a large fleet."""
-    cluster_batches = _clusters_by_step(site)
+    cluster_batches = _batch_clusters(site)
     with WorkflowTemplate(
         name=BACKSTOP_NAME,
         namespace=site.argo.namespace,
@@ -104,7 +104,7 @@ def _redirect_calls(entrypoint: Manifest, templates: Sequence[Manifest], owner: 
     """Change the entrypoint's `template: X` to `templateRef: {name: OWNER, template: X}` for these templates."""
     calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
     for template in templates:
-        call = calls[template["name"]]
+        call = calls[template["name"]]  # each step is named after its template
         call["templateRef"] = {"name": owner, "template": call.pop("template")}
 
 
@@ -151,7 +151,7 @@ def kubeconfig_secret_names(site: Site, cluster: Cluster) -> set[str]:
     return secrets
 
 
-def _clusters_by_step(site: Site) -> list[list[Cluster]]:
+def _batch_clusters(site: Site) -> list[list[Cluster]]:
     """Divide the clusters among steps, within the limits on a step's clusters and on its mounted Secrets.
 
     The limit on Secrets also bounds the time that a step can lose to notification receivers that are down.
@@ -163,12 +163,12 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
         if notify_secret := site.notify_secret_of(cluster):
             secrets.add(notify_secret)
 
-        fits_last_step = (
+        fits_last_batch = (
             len(cluster_batches) > 0
             and len(cluster_batches[-1]) < CLUSTERS_PER_STEP
             and len(mounted_secrets | secrets) <= MAX_MOUNTED_SECRETS
         )
-        if not fits_last_step:
+        if not fits_last_batch:
             cluster_batches.append([])
             mounted_secrets = set()
         cluster_batches[-1].append(cluster)
@@ -181,32 +181,32 @@ def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> Non
     scripts = {}
     for name, clusters in assign_batch_names(BACKSTOP_COMMAND, cluster_batches):
         scripts[name] = _build_step(site, name, clusters, ping_secret=None)
-    ping = None
+    ping_script = None
     if site.backstop_ping:
-        ping = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping)
+        ping_script = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping)
 
     with Steps(name=_PARALLEL_ENTRYPOINT) as steps:
         with steps.parallel():
             for name, template in scripts.items():
                 Step(name=name, template=template)
-        if ping:  # Argo does not get here after a failure
+        if ping_script:  # Argo runs this step only if all the parallel ones have succeeded
             conditions = [f"{{{{steps.{name}.outputs.parameters.{MAY_PING_OUTPUT}}}}} == 1" for name in scripts]
-            Step(name=PING_STEP, template=ping, when=" && ".join(conditions))
+            Step(name=PING_STEP, template=ping_script, when=" && ".join(conditions))
 
 
 def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
     """Return the template of a step that checks these clusters, and pings if `ping_secret` is given."""
     url_secrets = []
-    kubeconfigs: set[str] = set()
+    kubeconfig_secrets: set[str] = set()
     for cluster in clusters:
         if notify_secret := site.notify_secret_of(cluster):
             url_secrets.append(notify_secret)
-        kubeconfigs |= kubeconfig_secret_names(site, cluster)
+        kubeconfig_secrets |= kubeconfig_secret_names(site, cluster)
     if ping_secret:
         url_secrets.append(ping_secret)
 
-    talos = talos_secret_names(site) if clusters else []  # a step without clusters only pings
-    volumes = backstop_volumes(dict.fromkeys(url_secrets), sorted(kubeconfigs), talos)
+    talos_secrets = talos_secret_names(site) if clusters else []  # a step without clusters only pings
+    volumes = backstop_volumes(dict.fromkeys(url_secrets), sorted(kubeconfig_secrets), talos_secrets)
 
     inputs = _build_inputs(site, clusters, ping_secret)
     return build_guards_script(

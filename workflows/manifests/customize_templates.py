@@ -4,6 +4,8 @@
 - It must keep every generated template, and may edit only the fields that `customize_fields` allows.
 - It may add a template under a name that is not reserved, with its own ServiceAccount if it runs a pod.
 - Whatever it adds may call only added templates.
+
+Each check yields phrases that say what the function does wrong. They call a generated template a "step".
 """
 
 from collections.abc import Iterator
@@ -18,38 +20,46 @@ _ANY_TEMPLATE_REF = "(templateRef)"
 """Stands for any `templateRef` among the names of the called templates."""
 
 
-def check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
-    """Compare the generated spec (`old`) with the customized one, and yield a phrase for each refused change."""
-    generated = {template["name"]: template for template in old["templates"]}
-    names = [template.get("name", "") for template in new.get("templates", [])]
-    for name in generated:
-        if name not in names:
+def check_templates(generated_spec: Manifest, customized_spec: Manifest) -> Iterator[str]:
+    """Compare the generated spec with the customized one, and yield a phrase for each refused change."""
+    generated_templates = {template["name"]: template for template in generated_spec["templates"]}
+    customized_names = [template.get("name", "") for template in customized_spec.get("templates", [])]
+    for name in generated_templates:
+        if name not in customized_names:
             yield f"removes or renames step {name}"
-        elif names.count(name) > 1:
+        elif customized_names.count(name) > 1:
             yield f"repeats step {name}"
 
-    for name, template in zip(names, new.get("templates", []), strict=True):
-        if name == old["entrypoint"]:
-            old_groups = generated[name]["steps"]
-            new_groups = template.get("steps", [])
-            yield from _check_step_order(old_groups, new_groups)
+    for name, template in zip(customized_names, customized_spec.get("templates", []), strict=True):
+        if name == generated_spec["entrypoint"]:
+            generated_groups = generated_templates[name]["steps"]
+            customized_groups = template.get("steps", [])
+            yield from _check_step_order(generated_groups, customized_groups)
             # The steps have just been checked, so only the entrypoint's other fields are compared.
-            yield from check_template_fields(generated[name], template | {"steps": old_groups}, f"step {name}")
-        elif name in generated:
-            yield from check_template_fields(generated[name], template, f"step {name}")
+            yield from check_template_fields(
+                generated_templates[name], template | {"steps": generated_groups}, f"step {name}"
+            )
+        elif name in generated_templates:
+            yield from check_template_fields(generated_templates[name], template, f"step {name}")
         else:
             yield from _check_added_template(name, template)
-    yield from _check_calls(_added_parts(old, new, generated), generated, names)
+    yield from _check_calls(
+        _find_additions(generated_spec, customized_spec, generated_templates), generated_templates, customized_names
+    )
 
 
-def _added_parts(old: Manifest, new: Manifest, generated: dict[str, Manifest]) -> list[Manifest]:
+def _find_additions(
+    generated_spec: Manifest, customized_spec: Manifest, generated_templates: dict[str, Manifest]
+) -> list[Manifest]:
     """Return the lifecycle hooks, steps and templates that the user has added. Each of them can call a template."""
-    additions = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
-    for template in new.get("templates", []):
+    additions = [
+        hook for event, hook in customized_spec.get("hooks", {}).items() if event not in generated_spec["hooks"]
+    ]
+    for template in customized_spec.get("templates", []):
         name = template.get("name", "")
-        if name == old["entrypoint"]:
-            additions += _added_steps(generated[name]["steps"], template.get("steps", []))
-        elif name not in generated:
+        if name == generated_spec["entrypoint"]:
+            additions += _added_steps(generated_templates[name]["steps"], template.get("steps", []))
+        elif name not in generated_templates:
             additions.append(template)
     return additions
 
@@ -59,9 +69,9 @@ def _generated_step_names(groups: list[Any]) -> list[str]:
     return [group[0]["name"] for group in groups]
 
 
-def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
-    generated_names = _generated_step_names(old_groups)
-    for group in new_groups:
+def _added_steps(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[Manifest]:
+    generated_names = _generated_step_names(generated_groups)
+    for group in customized_groups:
         for step in group:
             if step.get("name") not in generated_names:
                 yield step
@@ -75,29 +85,31 @@ def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
         yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
 
 
-def _check_calls(additions: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
+def _check_calls(
+    additions: list[Any], generated_templates: dict[str, Manifest], customized_names: list[str]
+) -> Iterator[str]:
     """Allow the added parts to call only added templates."""
     for name in dict.fromkeys(_called_templates(additions)):
         if name == _ANY_TEMPLATE_REF:  # a run's result is read from its nodes by their templates' names
             yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"
-        elif name in generated:
+        elif name in generated_templates:
             yield f"calls step {name} from another place, without its conditions"
-        elif name not in names:
+        elif name not in customized_names:
             yield f"calls a template {name} that it does not add"
 
 
-def _check_step_order(old: list[Any], new: list[Any]) -> Iterator[str]:
+def _check_step_order(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[str]:
     """Allow further groups of steps between the generated ones, which stay alone in their groups."""
-    changed = _generated_step_names([group for group in old if group not in new])
-    generated_names = _generated_step_names(old)
-    new_names = [step.get("name") for step in chain.from_iterable(new)]
-    new_order = [name for name in new_names if name in generated_names]
+    changed = _generated_step_names([group for group in generated_groups if group not in customized_groups])
+    generated_names = _generated_step_names(generated_groups)
+    customized_names = [step.get("name") for step in chain.from_iterable(customized_groups)]
+    customized_order = [name for name in customized_names if name in generated_names]
 
     if changed:
         yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
-    elif new_order != generated_names:
+    elif customized_order != generated_names:
         yield "reorders or repeats the steps"
-    elif new[-1] != old[-1]:
+    elif customized_groups[-1] != generated_groups[-1]:
         yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
 
 

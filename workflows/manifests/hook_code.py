@@ -50,10 +50,10 @@ class PythonHookLoader:
 
         The second value is None if the hook is not a Python function.
         """
-        from_file = isinstance(hook.python, str)
-        user_object = self._files.load_attribute(hook.python) if from_file else hook.python
+        is_from_file = isinstance(hook.python, str)
+        user_object = self._files.load_attribute(hook.python) if is_from_file else hook.python
         definition = _unwrap_script(user_object)
-        if not (isinstance(definition, Script) and callable(definition.source)):
+        if not (isinstance(definition, Script) and callable(definition.source)):  # a complete template
             template = _build_manifest(definition)
             self._require_imports(template, has_explicit_image=False)
             return template, None
@@ -62,7 +62,7 @@ class PythonHookLoader:
         script = _as_inline_script(definition, function, hook)
         # A file is imported with our image as Hera's default. A function that was passed through the Python API was
         # decorated earlier, so it has the default of the calling program.
-        if not from_file and _has_default_image(definition):
+        if not is_from_file and _has_default_image(definition):
             script.image = self._image
 
         template = _build_manifest(script)

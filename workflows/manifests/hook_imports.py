@@ -1,8 +1,8 @@
 """Find the modules that a hook's program imports, or forgets to, without running it.
 
 A missing module would fail the hook in the middle of a rollout, so `export` looks for it in the syntax tree. Each
-import gets an `ImportNeed` from its place in the code: an import in a branch is needed only sometimes, and one under
-`try ... except ImportError: pass` is optional. Only a certain failure stops the export.
+import gets a requirement level (`ImportNeed`) from its place in the code: an import in a branch is needed only
+sometimes, and one under `try ... except ImportError: pass` is optional. Only a certain failure stops the export.
 
 A `template` is the hook's Argo template, which has the program in `script.source`. Only the hook's function is
 exported, so the program must import everything that the function uses.
@@ -56,9 +56,10 @@ def find_imports(template: Manifest) -> list[ScriptImport]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := parse_script(template)) is None:
         return []
-    highest_need = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
-    needs = collect_requirement_levels(program, highest_need, _imported_modules)
-    return [ScriptImport(module, need) for module, need in needs.items()]
+    # If the pod may add modules to those of its image, no import is certain to fail.
+    highest_level = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
+    level_by_module = collect_requirement_levels(program, highest_level, _imported_modules)
+    return [ScriptImport(module, level) for module, level in level_by_module.items()]
 
 
 def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
@@ -84,6 +85,7 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
     def find_undefined(node: ast.AST) -> list[str]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
+    # HOOK_WRAPPER names a function that the export generates.
     user_code = [statement for statement in program.body if getattr(statement, "name", "") != HOOK_WRAPPER]
     return collect_requirement_levels(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
@@ -103,7 +105,7 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
             f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
         )
 
-    undefined = [name for name, need in find_undefined_names(template).items() if need is ImportNeed.ALWAYS]
+    undefined = [name for name, level in find_undefined_names(template).items() if level is ImportNeed.ALWAYS]
     if undefined:
         raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
 

@@ -53,9 +53,9 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHook
         return name_field
 
     try:
-        template, required = _build_user_template(phase, hook, loader)
+        template, required_inputs = _build_user_template(phase, hook, loader)
         if loader:
-            require_supplied(site, phase, hook, required)
+            require_supplied(site, phase, hook, required_inputs)
             require_declared_inputs(hook, template)
         return template | name_field
     except UserCodeError as error:
@@ -65,8 +65,8 @@ def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHook
 
 def _storage_template(site: Site, phase: Phase, hook: StorageHook) -> Manifest:
     retry = retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
-    pod = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
-    return with_pod_settings(hook, pod | {"retryStrategy": retry})
+    pod_template = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
+    return with_pod_settings(hook, pod_template | {"retryStrategy": retry})
 
 
 def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | None) -> tuple[Manifest, Collection[str]]:
@@ -75,11 +75,11 @@ def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | No
         return _reference_template(phase, hook), hook.inputs
 
     if loader and not hook.container:
-        pod, required = _python_template(hook, loader)
+        pod_template, required_inputs = _python_template(hook, loader)
     else:
-        pod = _container_template(hook)
-        required = []
-    return with_pod_settings(hook, with_kubeconfig(phase, hook, pod)), required
+        pod_template = _container_template(hook)
+        required_inputs = []
+    return with_pod_settings(hook, with_kubeconfig(phase, hook, pod_template)), required_inputs
 
 
 def _reference_template(phase: Phase, hook: Hook) -> Manifest:
@@ -88,18 +88,18 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
     This wrapper holds the hook's retry strategy, which Argo does not allow on a step.
     """
     assert hook.template_ref
-    names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
+    input_names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
     step = {
         "name": TEMPLATE_REF_STEP,
         "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True),
     }
 
     template: Manifest = {}
-    if names:
-        arguments = {name: input_tag(name) for name in names}
+    if input_names:
+        arguments = {name: input_tag(name) for name in input_names}
         step["arguments"] = {"parameters": name_value_pairs(arguments)}
-        template["inputs"] = inputs_section(names)
-    if phase is Phase.BEFORE_MACHINE:
+        template["inputs"] = inputs_section(input_names)
+    if phase is Phase.BEFORE_MACHINE:  # its result reaches the afterMachine hooks as `prepared`
         template["outputs"] = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
     return template | {"failFast": False, "retryStrategy": retry_strategy(hook), "steps": [[step]]}
 
@@ -108,11 +108,11 @@ def _container_template(hook: Hook) -> Manifest:
     """Return the template of a `container` hook, which gets each value as a variable such as ROLLOUT_MACHINE."""
     assert hook.container
     container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
-    names = [*hook.values, *hook.with_]
-    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": input_tag(name) for name in names}
+    input_names = [*hook.values, *hook.with_]
+    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": input_tag(name) for name in input_names}
     env[VALUES_ENV_VAR] = input_tag(ENCODED_VALUES_INPUT)
     container["env"] = [*name_value_pairs(env), *container.get("env", [])]
-    return {"inputs": inputs_section([*names, ENCODED_VALUES_INPUT]), "container": container}
+    return {"inputs": inputs_section([*input_names, ENCODED_VALUES_INPUT]), "container": container}
 
 
 def _python_template(hook: Hook, loader: PythonHookLoader) -> tuple[Manifest, list[str]]:

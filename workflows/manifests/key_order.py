@@ -45,6 +45,24 @@ def _sort_by_first_call(templates: list[Manifest], root_names: list[str]) -> lis
     return sorted(templates, key=lambda template: positions.get(template["name"], last_position))
 
 
+def _walk_calls(names: Iterable[str], unvisited: dict[str, Manifest]) -> Iterator[str]:
+    """Yield these template names and all that they call, depth first. Each is removed from `unvisited`."""
+    for name in names:
+        if template := unvisited.pop(name, None):
+            yield name
+            yield from _walk_calls(_called_template_names(template), unvisited)
+
+
+def _called_template_names(template: Manifest) -> Iterator[str]:
+    """Yield the names of the templates that a template's steps, tasks and their lifecycle hooks call."""
+    steps = chain.from_iterable(template.get("steps", []))
+    tasks = template.get("dag", {}).get("tasks", [])
+    for step in chain(steps, tasks):
+        yield step.get("template", "")  # a `templateRef` has none, and "" matches no template
+        for hook in step.get("hooks", {}).values():
+            yield hook.get("template", "")
+
+
 def copy_key_order(original: Any, edited: Any) -> Any:
     """Return a copy of `edited` whose keys are in the same order as in `original`, followed by any new keys.
 
@@ -71,24 +89,6 @@ def _find_original_item(item: Any, original_items: list[Any]) -> Any:
         if isinstance(candidate, dict) and candidate.get("name") == item["name"]:
             return candidate
     return None
-
-
-def _walk_calls(names: Iterable[str], unvisited: dict[str, Manifest]) -> Iterator[str]:
-    """Yield these template names and all that they call, depth first. Each is removed from `unvisited`."""
-    for name in names:
-        if template := unvisited.pop(name, None):
-            yield name
-            yield from _walk_calls(_called_template_names(template), unvisited)
-
-
-def _called_template_names(template: Manifest) -> Iterator[str]:
-    """Yield the names of the templates that a template's steps, tasks and their lifecycle hooks call."""
-    steps = chain.from_iterable(template.get("steps", []))
-    tasks = template.get("dag", {}).get("tasks", [])
-    for step in chain(steps, tasks):
-        yield step.get("template", "")
-        for hook in step.get("hooks", {}).values():
-            yield hook.get("template", "")
 
 
 def move_name_keys_first(value: Any) -> Any:

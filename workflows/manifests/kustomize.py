@@ -40,12 +40,13 @@ def transformer_config(site: Site) -> Manifest:
     if any(cluster_storage_entries(site, cluster) for cluster in site.clusters):
         container_keys.append("container")
 
-    script_field = BASE_TRANSFORMER_CONFIG["images"][0]
-    extra_fields = [script_field | {"path": f"spec/templates[]/{key}/image"} for key in container_keys]
-    return {"images": [script_field, *extra_fields]}
+    script_image_field = BASE_TRANSFORMER_CONFIG["images"][0]
+    extra_fields = [script_image_field | {"path": f"spec/templates[]/{key}/image"} for key in container_keys]
+    return {"images": [script_image_field, *extra_fields]}
 
 
 def kustomization(*resources: str, **extra_fields: object) -> Manifest:
+    """Return a kustomization that lists these files or folders."""
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
@@ -117,8 +118,8 @@ def replace_image_pin(text: str, image: Image) -> str:
         replacement = f'newTag: "{image.pin}"'
         for key in ("newTag", "digest"):
             if node := entry.at(key):
-                index = node.place.line - 1
-                lines[index] = _VERSION_FIELD.sub(replacement, lines[index], count=1)
+                line_index = node.place.line - 1
+                lines[line_index] = _VERSION_FIELD.sub(replacement, lines[line_index], count=1)
                 replacement = ""
     return "".join(lines)
 
