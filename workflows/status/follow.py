@@ -50,8 +50,8 @@ def follow_run(
         show(build_status(situation))
         if on_poll:
             on_poll(situation)
-        # Until a run is being followed, a result is that of an earlier run.
-        if situation.run and situation.run.result and reader.run_name:
+        is_following_run = bool(reader.run_name)  # until then, a result is that of an earlier run
+        if is_following_run and situation.run and situation.run.result:
             return situation.run.result
 
         # Stay with the first active run, so that a queued one does not take its place.
@@ -88,6 +88,7 @@ def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
     if before:
         previous_states = dict(_subject_states(before))
     else:
+        # Assume that every machine was up to date, so that only the others count as changed.
         previous_states = {machine.name: Phase.DONE for machine in current.machines}
 
     for subject, state in _subject_states(current):
@@ -96,9 +97,9 @@ def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
     if before is None:
         return
 
-    remaining = {machine.name for machine in current.machines}
+    current_machine_names = {machine.name for machine in current.machines}
     for machine in before.machines:
-        if machine.name not in remaining:
+        if machine.name not in current_machine_names:
             yield f"{machine.name}  gone"
 
     still_open = _replacement_states(current)
@@ -112,21 +113,24 @@ def _replacement_states(status: Status) -> dict[str, str]:
     if not status.gate:
         return {}
     states = {}
-    for record in status.gate.replacements:
-        state = printable(f"waits for {record.waiting_for}", _MAX_STATE_LENGTH)
-        states[_replacement_label(record)] = state
+    for replacement in status.gate.replacements:
+        state = printable(f"waits for {replacement.waiting_for}", _MAX_STATE_LENGTH)
+        states[_replacement_label(replacement)] = state
     return states
 
 
-def _replacement_label(record: ReplacementStatus) -> str:
+def _replacement_label(replacement: ReplacementStatus) -> str:
     """Return the words that name a replacement in the log.
 
-    If the old machine is unknown, the record is named after the new one, and "replacement of" would be misleading.
+    If the old machine is unknown, the replacement is named after the new one, and "replacement of" would be misleading.
     """
-    kind = "replacement of"
-    if record.name == record.successor:
-        kind = "in-place update of" if record.in_place else "replacement that created"
-    return printable(f"{kind} {record.name}", _MAX_SUBJECT_LENGTH)
+    if replacement.name != replacement.successor:
+        label = f"replacement of {replacement.name}"
+    elif replacement.in_place:
+        label = f"in-place update of {replacement.name}"
+    else:
+        label = f"replacement that created {replacement.name}"
+    return printable(label, _MAX_SUBJECT_LENGTH)
 
 
 def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
@@ -146,5 +150,5 @@ def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
         for removal in status.gate.pending:
             yield f"{removal.kind} {removal.pool}", str(removal.state)
     yield from _replacement_states(status).items()
-    for insight in status.insights:
-        yield insight.what, " ".join((insight.impact, *insight.commands))
+    for notice in status.insights:
+        yield notice.what, " ".join((notice.impact, *notice.commands))

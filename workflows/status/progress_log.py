@@ -41,7 +41,7 @@ class LogEntry:
 
 
 @dataclass(frozen=True, slots=True)
-class _DelayedEntry:
+class _Wait:
     """A notice or a drain, whose `entry` is printed once it has lasted for `grace`."""
 
     entry: LogEntry
@@ -59,20 +59,20 @@ class ProgressLog:
     """The phase of each machine at the previous poll, by name. None before the first poll."""
     _awaited_machine_names: set[str] = field(default_factory=set)
     """The machines that are new or being updated, and not up to date yet."""
-    _first_seen_at: dict[object, datetime] = field(default_factory=dict)
+    _grace_started_at: dict[object, datetime] = field(default_factory=dict)
     """When the grace period of each current wait began."""
     _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)
     """When each wait that has been printed was last seen."""
 
     def new_entries(self, status: Status) -> list[LogEntry]:
         """Return what is new in this status."""
-        previous = self._phase_by_machine
+        previous_phases = self._phase_by_machine
         self._phase_by_machine = {machine.name: machine.phase for machine in status.machines}
 
         entries = list(self._run_start(status))
-        entries += _unseen_deletions(previous or {}, self._phase_by_machine)
-        entries += self._arrivals(status, previous)
-        entries += _departures(previous or {}, self._phase_by_machine)
+        entries += _unseen_deletions(previous_phases or {}, self._phase_by_machine)
+        entries += self._finished_machines(status, previous_phases)
+        entries += _leaving_machines(previous_phases or {}, self._phase_by_machine)
 
         if not self._has_run_ended(status):
             entries += self._lasting_waits(status)
@@ -94,10 +94,10 @@ class ProgressLog:
         outdated_counts = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
         yield LogEntry(f"{run.name}  outdated machines: {', '.join(outdated_counts) or 'none'}")
 
-    def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[LogEntry]:
-        """Yield the machines that have become up to date. `previous` is None at the first poll."""
+    def _finished_machines(self, status: Status, previous_phases: dict[str, Phase] | None) -> Iterator[LogEntry]:
+        """Yield the machines that have become up to date. `previous_phases` is None at the first poll."""
         for machine in status.machines:
-            is_new = _is_new_machine(machine.name, machine.phase, previous)
+            is_new = _is_new_machine(machine.name, machine.phase, previous_phases)
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
                 self._awaited_machine_names.add(machine.name)
             if machine.phase is Phase.DONE and machine.name in self._awaited_machine_names:
@@ -107,10 +107,19 @@ class ProgressLog:
     def _lasting_waits(self, status: Status) -> Iterator[LogEntry]:
         """Yield the waits that have outlasted their grace period and have not been printed yet."""
         now = status.looked_at
-        waits = dict(_delayed_entries(status))
+        waits = dict(_current_waits(status))
         timed_keys = [key for key, wait in waits.items() if wait.is_grace_running]
-        self._first_seen_at = {key: self._first_seen_at.get(key, now) for key in timed_keys}
+        self._grace_started_at = {key: self._grace_started_at.get(key, now) for key in timed_keys}
 
+        self._forget_ended_waits(waits, now)
+
+        for key, since in self._grace_started_at.items():
+            if key not in self._printed_last_seen_at and now - since >= waits[key].grace:
+                self._printed_last_seen_at[key] = now
+                yield waits[key].entry
+
+    def _forget_ended_waits(self, waits: dict[object, _Wait], now: datetime) -> None:
+        """Note which printed waits still last, and forget those that have been absent for `NOTICE_GRACE`."""
         for key, seen_at in list(self._printed_last_seen_at.items()):
             if key in waits:
                 self._printed_last_seen_at[key] = now
@@ -118,29 +127,25 @@ class ProgressLog:
                 # A wait that vanishes only briefly, as between two steps, is not forgotten and printed again.
                 del self._printed_last_seen_at[key]
 
-        for key, since in self._first_seen_at.items():
-            if key not in self._printed_last_seen_at and now - since >= waits[key].grace:
-                self._printed_last_seen_at[key] = now
-                yield waits[key].entry
 
-
-def _is_new_machine(name: str, phase: Phase, previous: dict[str, Phase] | None) -> bool:
-    if previous is None:
+def _is_new_machine(name: str, phase: Phase, previous_phases: dict[str, Phase] | None) -> bool:
+    if previous_phases is None:
         # At the first poll there is nothing to compare with, so a machine counts as new if it is starting.
         return phase in _STARTUP_PHASES
-    return name not in previous
+    return name not in previous_phases
 
 
-def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[LogEntry]:
+def _unseen_deletions(previous_phases: dict[str, Phase], current_phases: dict[str, Phase]) -> Iterator[LogEntry]:
     """Yield the machines that have disappeared between two polls without being seen as deleting."""
-    for name, phase in previous.items():
-        if name not in current and phase is not Phase.DELETING:
+    for name, phase in previous_phases.items():
+        if name not in current_phases and phase is not Phase.DELETING:
             yield LogEntry(f"{name}  deleted")
 
 
-def _departures(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[LogEntry]:
-    for name, phase in current.items():
-        if phase in (Phase.DELETING, Phase.UPDATING) and previous.get(name) != phase:
+def _leaving_machines(previous_phases: dict[str, Phase], current_phases: dict[str, Phase]) -> Iterator[LogEntry]:
+    """Yield the machines whose deletion or in-place update has begun since the previous poll."""
+    for name, phase in current_phases.items():
+        if phase in (Phase.DELETING, Phase.UPDATING) and previous_phases.get(name) != phase:
             yield LogEntry(f"{name}  {phase}")
 
 
@@ -153,7 +158,7 @@ def _pool_progress(status: Status, pool_name: str) -> str:
     return ""
 
 
-def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
+def _current_waits(status: Status) -> Iterator[tuple[object, _Wait]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
     is_replacing = any(
         machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE for machine in status.machines
@@ -161,8 +166,8 @@ def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
     for machine in status.machines:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", _MAX_ENTRY_LENGTH)
-            describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
-            yield machine.name, _DelayedEntry(LogEntry(text, (describe,)), DRAIN_GRACE)
+            describe_command = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
+            yield machine.name, _Wait(LogEntry(text, (describe_command,)), DRAIN_GRACE)
 
     is_ending = any(notice.key == RUN_ENDING_KEY for notice in status.insights)
     usual_grace = ENDING_GRACE if is_ending else NOTICE_GRACE
@@ -176,7 +181,7 @@ def _delayed_entries(status: Status) -> Iterator[tuple[object, _DelayedEntry]]:
             grace = timedelta(0)  # a loss of etcd's quorum is printed at once
         is_grace_running = is_problem or not is_replacing
         entry = _notice_entry(status, notice)
-        yield _notice_key(notice), _DelayedEntry(entry, grace, is_grace_running)
+        yield _notice_key(notice), _Wait(entry, grace, is_grace_running)
 
 
 def _notice_key(notice: Insight) -> object:

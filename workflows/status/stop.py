@@ -43,15 +43,15 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
         return []
 
     lines = [*record_stop(cluster, situation)]
-    runs_to_end = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
-    lines += stop_queued_runs(cluster, situation, runs_to_end)
+    automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
+    lines += stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run:
         outcome = stop_run(cluster, situation.run_namespace, situation.active_run)
         lines.append(f"{situation.active_run.name} {outcome}")
 
-    if undone_steps := list_unfinished_steps(situation):
+    if unfinished_steps := list_unfinished_steps(situation):
         lines.append("Left undone:")
-        lines += [f"  - {printable(step, _MAX_STEP_LENGTH)}" for step in undone_steps]
+        lines += [f"  - {printable(step, _MAX_STEP_LENGTH)}" for step in unfinished_steps]
     if can_finish_machine(situation) and not situation.manually_queued_runs:
         finish_command = cli_command("stop", situation, "--after-machine")
         lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
@@ -64,7 +64,10 @@ def no_active_run_error(situation: Situation) -> CommandError:
 
 
 def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
-    """Record the stop in the Lease, and yield the lines to print. A failure must not keep the runs going."""
+    """Record the stop in the Lease, and yield the lines to print.
+
+    A failure is printed instead of raised, so that the caller still ends the runs.
+    """
     snapshot = situation.poll.snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
@@ -74,11 +77,10 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
         update_request_record(cluster, situation.poll.parameters, add_stop)
     except (KubeError, UnreadableLease) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
-        risk = "repeated event or the backstop may continue the rollout"
         if situation.active_run:
-            yield f"Unless the run records it as it ends, a {risk}."
+            yield "Unless the run records it as it ends, a repeated event or the backstop may continue the rollout."
         else:
-            yield f"A {risk}."
+            yield "A repeated event or the backstop may continue the rollout."
         yield "To rule that out, repeat this command as a user who may update that Lease."
     else:
         if situation.active_run is None:
@@ -102,24 +104,25 @@ def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 
     Also remove `spec.suspend`, which would make Argo ignore the shutdown. This does not resume any Suspend node.
     """
-    terminate = run.has_pod_start_failure or run.phase == "Pending" or run.shutdown_strategy == "Terminate"
-    shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
+    waits_for_mutex = run.phase == "Pending"
+    must_terminate = run.has_pod_start_failure or waits_for_mutex or run.shutdown_strategy == "Terminate"
+    shutdown_fields: dict[str, object] = {"shutdown": "Terminate" if must_terminate else "Stop"}
     if run.queued_since:
         # A shutdown alone does not end the wait for a semaphore, but an expired deadline does. It must be 0, because
         # Argo's Resubmit would copy any other value to the new Workflow.
-        shutdown["activeDeadlineSeconds"] = 0
+        shutdown_fields["activeDeadlineSeconds"] = 0
 
     def add_shutdown(workflow: Object) -> Object:
         spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
-        return workflow | {"spec": spec | shutdown}
+        return workflow | {"spec": spec | shutdown_fields}
 
     update_with_retry(cluster, WORKFLOW, namespace, run.name, add_shutdown)
 
-    if run.phase == "Pending" or run.queued_since:
+    if waits_for_mutex or run.queued_since:
         return "was removed from the queue"
     if run.has_pod_start_failure:
         return "was terminated without a report: its pod could not start"
-    if terminate:
+    if must_terminate:
         return "was terminated earlier, and ends without a report"
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
@@ -133,9 +136,9 @@ def advice_after_stop(situation: Situation) -> Iterator[str]:
         yield f"  argo terminate -n {situation.run_namespace} {run.name}"
 
     if not are_all_pools_gated(snapshot):
-        if brake_commands := pause_commands(snapshot):
+        if commands := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
-            yield from (f"  {command}" for command in brake_commands)
+            yield from (f"  {command}" for command in commands)
         return
     yield from _gate_advice(situation)
 
@@ -144,10 +147,10 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
     gate_close_line = f"  {cluster_command('gate close', snapshot)}"
-    is_held = any(not turn.pool.is_exempt for turn in plan(situation.poll))
-    records = finishable_replacements(situation)
-    replacement_needs_run = any(needs_run_to_complete(situation.poll, record) for record in records)
-    needs_run = is_held or replacement_needs_run
+    has_held_removal = any(not turn.pool.is_exempt for turn in plan(situation.poll))
+    replacements = finishable_replacements(situation)
+    replacement_needs_run = any(needs_run_to_complete(situation.poll, replacement) for replacement in replacements)
+    needs_run = has_held_removal or replacement_needs_run
 
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"

@@ -40,7 +40,7 @@ _URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*
 _PRINTABLE_ASCII = re.compile(r"[ -~]*")
 _MAX_MESSAGE_LENGTH = 500
 _GRPC_NOT_FOUND = 5
-_CHECK_ADDRESS = "Check ARGO_SERVER, ARGO_SECURE and ARGO_BASE_HREF"
+_CHECK_ADDRESS_HINT = "Check ARGO_SERVER, ARGO_SECURE and ARGO_BASE_HREF"
 
 
 def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
@@ -75,7 +75,8 @@ class _Address:
 class ArgoServer:
     """An `ArgoBackend` that calls Argo Server through Hera's `WorkflowsService`.
 
-    If `owned` is true, `close` also closes that client's HTTP session.
+    `owned` is true if the service was built from the environment variables, and false if the user supplied it.
+    `close` closes the HTTP session only of an owned service.
     """
 
     def __init__(self, service: WorkflowsService, *, owned: bool) -> None:
@@ -92,7 +93,7 @@ class ArgoServer:
 
         self.connection = _Address(url)
         self._service = service
-        self._owned = owned
+        self._owns_session = owned
         self.now: Callable[[], datetime] = ServerClock().now
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
@@ -104,7 +105,9 @@ class ArgoServer:
         request = _CreateRequest(workflow=models.Workflow.model_validate(body), server_dry_run=dry_run or None)
         action = f"create {kind.resource} in {namespace}"
         try:
-            return self._call(action, kind, name="", method=lambda service: service.create_workflow(request, namespace))
+            return self._call(
+                action, kind, name="", hera_call=lambda service: service.create_workflow(request, namespace)
+            )
         except Unreachable as error:
             raise Unreachable(f"{error}; the Workflow may have been created") from None
 
@@ -112,17 +115,17 @@ class ArgoServer:
         threading.Event().wait(seconds)
 
     def close(self) -> None:
-        if self._owned:
+        if self._owns_session:
             self._service.session.close()
 
-    def _call(self, action: str, kind: Kind, name: str, method: Callable[[WorkflowsService], object]) -> Object:
-        """Send the request that `method` makes on Hera's service, and return the object in the response.
+    def _call(self, action: str, kind: Kind, name: str, hera_call: Callable[[WorkflowsService], object]) -> Object:
+        """Send the request that `hera_call` makes on Hera's service, and return the object in the response.
 
         A failure raises the KubeError that the Kubernetes client would raise. `action` describes the request for
         the error message, and `name` is the name of the requested object, if it has one yet.
         """
         action = f"{action} on Argo Server {self.connection.server_url}"
-        request = _capture_request(self._service, self.connection.server_url, method)
+        request = _capture_request(self._service, self.connection.server_url, hera_call)
         response = self._send(action, request)
         document: Object = {}
         with suppress(ValueError, TypeError):  # the body may not be JSON, or not a mapping
@@ -142,29 +145,31 @@ class ArgoServer:
         It runs in a thread because the `requests` library applies its timeout to each read, and not to the whole
         request.
         """
-        results: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        outcomes: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
         def send() -> None:
             try:
                 session = self._service.session
-                results.put(session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False))
+                outcomes.put(session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False))
             except Exception as error:
-                results.put(error)
+                outcomes.put(error)
 
         threading.Thread(target=send, daemon=True).start()
         try:
-            result = results.get(timeout=REQUEST_TIMEOUT_SECONDS)
+            outcome = outcomes.get(timeout=REQUEST_TIMEOUT_SECONDS)
         except queue.Empty:
             raise Unreachable(f"{action}: no response within {REQUEST_TIMEOUT_SECONDS:g}s") from None
-        if not isinstance(result, Exception):
-            return result
+        if not isinstance(outcome, Exception):
+            return outcome
 
         # `requests` wraps an error several times, and the innermost exception has the useful message.
-        while cause := result.__cause__ or result.__context__:
-            result = cause
-        is_untrusted_certificate = "CERTIFICATE_VERIFY_FAILED" in str(result)
-        hint = "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if is_untrusted_certificate else _CHECK_ADDRESS
-        raise Unreachable(f"{action}: {self._redact(result)}. {hint}")
+        while cause := outcome.__cause__ or outcome.__context__:
+            outcome = cause
+        is_untrusted_certificate = "CERTIFICATE_VERIFY_FAILED" in str(outcome)
+        hint = (
+            "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if is_untrusted_certificate else _CHECK_ADDRESS_HINT
+        )
+        raise Unreachable(f"{action}: {self._redact(outcome)}. {hint}")
 
     def _redact(self, message: object) -> str:
         """Return text from the server or the HTTP library on one short line, without the token."""
@@ -198,7 +203,7 @@ def _error_for_status(action: str, status: int, message: str, *, reports_missing
         return Invalid(failure)
     if status >= 500 or status == 429:
         return Unreachable(failure)
-    return Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
+    return Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS_HINT}")
 
 
 class _CreateRequest(models.WorkflowCreateRequest):
@@ -207,26 +212,26 @@ class _CreateRequest(models.WorkflowCreateRequest):
         return self.model_dump_json(**options)
 
 
-class _Intercepted(Exception):
+class _RequestCaptured(Exception):
     """Carries the arguments of the HTTP request that Hera has built, and keeps Hera from sending it."""
 
 
-class _Recorder:
+class _CapturingSession:
     """A stand-in for Hera's HTTP session that captures a request instead of sending it."""
 
     def request(self, method: str, **options: Any) -> NoReturn:
-        raise _Intercepted({"method": method, **options})
+        raise _RequestCaptured({"method": method, **options})
 
 
 def _capture_request(
-    service: WorkflowsService, url: str, method: Callable[[WorkflowsService], object]
+    service: WorkflowsService, url: str, hera_call: Callable[[WorkflowsService], object]
 ) -> dict[str, Any]:
     """Return the request that a call of Hera's service would send, as keyword arguments for `requests`."""
-    recording: Any = copy.copy(service)
-    recording.host = f"{url}/"  # without the slash, Hera drops the base path
-    recording.session = _Recorder()
+    capturing_service: Any = copy.copy(service)
+    capturing_service.host = f"{url}/"  # without the slash, Hera drops the base path
+    capturing_service.session = _CapturingSession()
     try:
-        method(recording)
-    except _Intercepted as intercepted:
-        return dict(intercepted.args[0])
+        hera_call(capturing_service)
+    except _RequestCaptured as captured:
+        return dict(captured.args[0])
     raise AssertionError("Hera made no request")

@@ -56,7 +56,7 @@ class _Submission:
     """A run's Workflow, and the open connection over which to follow it."""
 
     target: Target
-    manifest: "Object"
+    workflow: "Object"
     backend: "ArgoBackend | None" = None
     """None for a client dry run."""
     progress_client: "Client | None" = None
@@ -69,8 +69,8 @@ class _Submission:
         if self.backend is None:
             return Result(Exit.DONE, "nothing was submitted"), []
         if self.progress_client is None:
-            return runs.wait(self.backend, self.manifest, max_wait, tell=print_message), []
-        cluster_reader = create_reader(self.progress_client, self.target, self.manifest["metadata"]["name"])
+            return runs.wait(self.backend, self.workflow, max_wait, tell=print_message), []
+        cluster_reader = create_reader(self.progress_client, self.target, self.workflow["metadata"]["name"])
         return watch_run(self.progress_client, cluster_reader, create_console(stderr=True), max_wait)
 
 
@@ -82,7 +82,7 @@ class DryRun(StrEnum):
 
 @handle_command_errors
 @parameter_flags()
-def submit(  # noqa: PLR0913 - a parameter is a flag
+def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     options: ClusterOptions,
     every: Annotated[
         bool, typer.Option("--all", help="Roll out every cluster of the config file in turn; stop at a failure.")
@@ -118,12 +118,12 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     if target.unlisted_cluster_warning:
         print_message(f"warning: {target.unlisted_cluster_warning}")
     with _submit(options, target, dry_run, watch) as submission:
-        manifest = submission.manifest
-        print_output(manifest, output, table=_creation_message(manifest, dry_run), name=_full_name(manifest))
+        workflow = submission.workflow
+        print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
         if watch or wait:
             with detach_on_interrupt():
-                result, lines = submission.wait(max_wait)
-            exit_with_run_result(result, lines)
+                result, failure_lines = submission.wait(max_wait)
+            exit_with_run_result(result, failure_lines)
     return None
 
 
@@ -162,14 +162,14 @@ def _submit(
                 "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"
             )
         with closing(server):
-            manifest = _create_workflow(server, target, body, dry_run)
-            yield _Submission(target, manifest, server)
+            workflow = _create_workflow(server, target, body, dry_run)
+            yield _Submission(target, workflow, server)
     else:
         with options.connect() as client:
-            manifest = _create_workflow(client, target, body, dry_run)
+            workflow = _create_workflow(client, target, body, dry_run)
             for finding in forecast_run_limits(client, target):
                 print_message(f"warning: {finding}")
-            yield _Submission(target, manifest, client, progress_client=client if watch else None)
+            yield _Submission(target, workflow, client, progress_client=client if watch else None)
 
 
 def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry_run: DryRun) -> "Object":
@@ -179,23 +179,23 @@ def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry
     cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
     print_message(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
     notice = runs.queued_run_notice(backend, target)
-    manifest = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
+    workflow = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
     if notice:
         print_message(notice)
-    return manifest
+    return workflow
 
 
 def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_wait: timedelta | None) -> None:
     """Roll out every cluster in turn, print a table of the results, and exit with the overall result."""
     from workflows.submission import fleet
 
-    failure_lines: list[str] = []
+    failure_lines: list[str] = []  # those of the latest run, because the first failure ends the sequence
 
     def roll_out_cluster(cluster_run: fleet.ClusterRun) -> Result:
         nonlocal failure_lines
         with _submit(options, cluster_run.target, watch=watch) as submission:
-            cluster_run.run_name = submission.manifest["metadata"]["name"]
-            print_message(_creation_message(submission.manifest, DryRun.NONE))
+            cluster_run.run_name = submission.workflow["metadata"]["name"]
+            print_message(_creation_message(submission.workflow, DryRun.NONE))
             result, failure_lines = submission.wait(max_wait)
             return result
 
@@ -212,20 +212,20 @@ def _dry_run_all(options: ClusterOptions, output: OutputFormat, dry_run: DryRun)
     workflows = []
     for target in options.resolve_all_targets():
         with _submit(options, target, dry_run) as submission:
-            workflows.append(submission.manifest)
+            workflows.append(submission.workflow)
     table = "\n".join(_creation_message(workflow, dry_run) for workflow in workflows)
-    names = "\n".join(map(_full_name, workflows))
+    names = "\n".join(map(_kubectl_name, workflows))
     print_output({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)
 
 
-def _full_name(workflow: "Object") -> str:
+def _kubectl_name(workflow: "Object") -> str:
     metadata = workflow["metadata"]
     name = metadata.get("name") or metadata["generateName"]  # a client dry run has no name
     return f"workflow.argoproj.io/{name}"
 
 
 def _creation_message(workflow: "Object", dry_run: DryRun) -> str:
-    message = f"{_full_name(workflow)} created"
+    message = f"{_kubectl_name(workflow)} created"
     if dry_run is not DryRun.NONE:
         message += f" ({dry_run} dry run)"
     return message

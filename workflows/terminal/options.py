@@ -1,4 +1,8 @@
-"""Options that commands share: run parameters as flags, the config file, and the management cluster."""
+"""Options that commands share: run parameters as flags, the config file, and the management cluster.
+
+Typer derives flags from a function's signature. `parameter_flags` generates that signature, so that the commands need
+not repeat the shared flags. The imports inside functions keep the start of the CLI fast.
+"""
 
 import inspect
 import shlex
@@ -73,7 +77,7 @@ _FLAGS_BY_PARAMETER = {
     "repairMachines": ("--machine", "--repair-machines"),
 }
 _REPEATABLE_PARAMETERS = ("repairMachines",)
-_DEFAULT_HELP = {
+_DEFAULT_DESCRIPTIONS = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
     "maxRemediations": f"{DEFAULT_REMEDIATIONS} if remediation is enabled, else 0",
@@ -125,7 +129,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
         own_flags = _parameters_after_first(inspect.signature(command, eval_str=True))
 
         def run(**values: Any) -> None:
-            arguments = _take_run_parameters(values, specs)
+            arguments = _pop_run_parameters(values, specs)
             shared_values = {flag.name: values.pop(flag.name) for flag in shared_flags}
             command(ClusterOptions(arguments, **shared_values), **values)
 
@@ -143,7 +147,7 @@ def _parameters_after_first(signature: inspect.Signature) -> list[inspect.Parame
     return [flag.replace(kind=inspect.Parameter.KEYWORD_ONLY) for flag in flags]
 
 
-def _take_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...]) -> dict[str, str]:
+def _pop_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...]) -> dict[str, str]:
     """Remove the run parameters from the flags' values, and return those that are set, as text by name."""
     arguments = {}
     for spec in specs:
@@ -161,22 +165,23 @@ def _declare_flags(function: Callable[..., None], flags: list[inspect.Parameter]
 
 def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     """Return the function parameter from which Typer derives the flag of a run parameter."""
-    text = spec.help
+    help_text = spec.help
     value_type: Any = str | None
     if spec.name in _REPEATABLE_PARAMETERS:
-        text += " The flag can be repeated."
+        help_text += " The flag can be repeated."
         value_type = list[str] | None
-    default = _DEFAULT_HELP.get(spec.name, spec.default or "empty")
-    text += f" [default: {default}]"
+    default = _DEFAULT_DESCRIPTIONS.get(spec.name, spec.default or "empty")
+    help_text += f" [default: {default}]"
 
-    if spec.default in ("true", "false"):
+    is_boolean = spec.default in ("true", "false")
+    if is_boolean:
         value_type = bool | None
         negated_flag = "--no-" + spec.flag.removeprefix("--")
-        option = typer.Option(f"{spec.flag}/{negated_flag}", help=text)
+        option = typer.Option(f"{spec.flag}/{negated_flag}", help=help_text)
     else:
-        complete = (lambda: list(spec.choices)) if spec.choices else None
-        names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
-        option = typer.Option(*names, metavar=_metavar(spec), help=text, autocompletion=complete)
+        list_choices = (lambda: list(spec.choices)) if spec.choices else None
+        flag_names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
+        option = typer.Option(*flag_names, metavar=_metavar(spec), help=help_text, autocompletion=list_choices)
     return inspect.Parameter(
         spec.field_name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
     )
@@ -219,10 +224,12 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
         return load(path, for_export=for_export)
     except SiteError as error:
         if isinstance(error.__cause__, FileNotFoundError):
-            init = "capi-rollout init"
+            init_command = "capi-rollout init"
             if path != DEFAULT_SITE_FILE:
-                init += f" --site {shlex.quote(str(path))}"
-            raise CommandError(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
+                init_command += f" --site {shlex.quote(str(path))}"
+            raise CommandError(
+                Exit.USAGE, f"{error}. Next: {init_command}, or pass another file with --site FILE"
+            ) from error
         if isinstance(error.__cause__, OSError | UnicodeDecodeError):
             raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
         raise CommandError(Exit.USAGE, str(error)) from error

@@ -66,20 +66,23 @@ def build_target(
     file is submitted with the run, because the WorkflowTemplate already has them.
     """
     arguments = _complete_cluster_arguments(site, split_cluster_argument(arguments), hints)
-    name = arguments["clusterName"]
-    site_defaults = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
+    cluster_name = arguments["clusterName"]
+    site_defaults = site.parameters_of(arguments["clusterNamespace"], cluster_name) if site else {}
     parameters = parse_run_parameters(site_defaults | arguments, hints)
 
     if not namespace:
         namespace = site.argo.namespace if site else ARGO_NAMESPACE
     _validate_run_namespace(namespace, hints)
 
-    warning = _unlisted_cluster_warning(site, name)
-    if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
+    unlisted_warning = _unlisted_cluster_warning(site, cluster_name)
+    if site is None or namespace != site.argo.namespace:
+        # The config file does not describe this installation, so it is unknown (None) whether its runs remediate.
         flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=None))
-        return Target(parameters, arguments, namespace, unlisted_cluster_warning=warning, flag_warnings=flag_warnings)
+        return Target(
+            parameters, arguments, namespace, unlisted_cluster_warning=unlisted_warning, flag_warnings=flag_warnings
+        )
 
-    is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, name)
+    is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, cluster_name)
     remediates = _remediates(site, parameters, site_defaults | arguments) if is_listed else None
     flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
@@ -88,13 +91,14 @@ def build_target(
         namespace,
         argo_instance_id=site.argo.instance_id,
         run_deadline=site.argo.deadline,
-        unlisted_cluster_warning=warning,
+        unlisted_cluster_warning=unlisted_warning,
         flag_warnings=flag_warnings,
     )
 
 
 def _validate_run_namespace(namespace: str, hints: ErrorHints) -> None:
-    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # clusterName is required
+    """Validate the namespace as a run parameter. The parser requires a cluster, so it gets a placeholder."""
+    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)
 
 
 def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:
@@ -139,7 +143,8 @@ def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
 def split_cluster_argument(arguments: dict[str, str]) -> dict[str, str]:
     """Split a clusterName of the form NAMESPACE/NAME into clusterName and clusterNamespace."""
     namespace, slash, name = arguments.get("clusterName", "").partition("/")
-    if not (slash and name):
+    is_qualified = bool(slash and name)
+    if not is_qualified:
         return arguments
     given_namespace = arguments.get("clusterNamespace", namespace)
     if given_namespace != namespace:

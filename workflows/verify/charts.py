@@ -27,7 +27,7 @@ from workflows.yamls.reading import InvalidYaml, parse_documents
 
 MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
-NOT_VERIFIED_HINT = "objects are not verified; `--helm` does it with helm on PATH"
+_HELM_HINT = "`--helm` does it with helm on PATH"
 _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
@@ -58,24 +58,24 @@ class Charts:
         """Return the folder of the chart that contains the file, or None."""
         return self._find_outermost_chart(self.folders, path)
 
-    def _is_subchart(self, charts: set[str], folder: str) -> bool:
-        outermost = self._find_outermost_chart(charts, folder)
+    def _is_subchart(self, chart_folders: set[str], folder: str) -> bool:
+        outermost = self._find_outermost_chart(chart_folders, folder)
         return outermost is not None and outermost != folder
 
-    def _find_outermost_chart(self, charts: set[str], path: str) -> str | None:
+    def _find_outermost_chart(self, chart_folders: set[str], path: str) -> str | None:
         for folder in (".", *path_prefixes(path)):
-            if folder in charts and self._owns(folder, path):
+            if folder in chart_folders and self._belongs_to_chart(folder, path):
                 return folder
         return None
 
-    def _owns(self, chart: str, path: str) -> bool:
+    def _belongs_to_chart(self, chart_folder: str, path: str) -> bool:
         """Return whether the path belongs to the chart.
 
-        A chart at the repository root owns only the usual chart files.
+        A chart at the repository root has only the usual chart files, or it would claim every manifest.
         """
-        if chart not in self._root_charts:
+        if chart_folder not in self._root_charts:
             return True
-        top_level_name = os.path.relpath(path, chart).partition("/")[0]
+        top_level_name = os.path.relpath(path, chart_folder).partition("/")[0]
         return bool(_CHART_ENTRY.fullmatch(top_level_name))
 
     def is_template(self, path: str) -> bool:
@@ -90,7 +90,7 @@ class Charts:
         place = release.node.place if release else SourceLocation(chart_file, 1)
 
         if self._helm is None:
-            text = f"the chart {folder} is not rendered, its {NOT_VERIFIED_HINT}"
+            text = f"the chart {folder} is not rendered, its objects are not verified; {_HELM_HINT}"
             command = _verify_command(folder, release)
             build.findings.append(make_warning("unread", place.path, place, text, next=command))
             build.is_partial = True
@@ -114,7 +114,8 @@ class Charts:
             return [self.build(folder, None) for folder in folders]
 
         place = SourceLocation(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
-        text = f"{len(folders)} charts are not rendered ({join_truncated(folders)}), their {NOT_VERIFIED_HINT}"
+        names = join_truncated(folders)
+        text = f"{len(folders)} charts are not rendered ({names}), their objects are not verified; {_HELM_HINT}"
         command = "capi-rollout verify . --helm"
         unread = make_warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], findings=[unread], is_partial=True, is_chart=True)]
@@ -125,27 +126,29 @@ def _render_failure(folder: str, release: ChartRelease | None, place: SourceLoca
 
     It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
     """
-    template = f"helm template {shell.quote_path(folder)}"
+    template_command = f"helm template {shell.quote_path(folder)}"
     if MISSING_DEPENDENCY_ERROR in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
         command = f"helm dependency build {shell.quote_path(folder)}"
         return make_warning("unread", place.path, place, text, next=command)
     if release is None:
         text = f"the chart {folder} cannot be rendered with its own values, its objects are not verified: {error}"
-        return make_warning("unread", place.path, place, text, next=template)
-    return make_error("build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template)
+        return make_warning("unread", place.path, place, text, next=template_command)
+    return make_error(
+        "build", place.path, place, f"the chart {folder} cannot be rendered: {error}", next=template_command
+    )
 
 
-def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLocation) -> None:
+def _add_rendered_objects(build: Build, folder: str, helm_output: str, place: SourceLocation) -> None:
     """Add the objects in helm's output to the build.
 
     Each is located at line 1 of its template, because an output line cannot be traced to a template line.
     """
-    for part in re.split(r"^---$", text, flags=re.MULTILINE):
-        source = _SOURCE_COMMENT.search(part)
-        path = os.path.normpath(f"{folder}/{source[1]}") if source else place.path
+    for manifest_text in re.split(r"^---$", helm_output, flags=re.MULTILINE):
+        source_comment = _SOURCE_COMMENT.search(manifest_text)
+        path = os.path.normpath(f"{folder}/{source_comment[1]}") if source_comment else place.path
         try:
-            for document in parse_documents(part, path):
+            for document in parse_documents(manifest_text, path):
                 build.objects += objects_in(to_node(document.to_python(), SourceLocation(path, 1)))
         except InvalidYaml as error:
             message = f"is not YAML once it is rendered: {error}"
@@ -154,5 +157,6 @@ def _add_rendered_objects(build: Build, folder: str, text: str, place: SourceLoc
 
 
 def _verify_command(folder: str, release: ChartRelease | None) -> str:
+    """Return the shell command with which the user can render the chart and verify the result."""
     name = f"{shell.name_or_placeholder(release.name)} " if release else ""
     return build_and_verify_command(f"helm template {name}{shell.quote_path(folder)}")

@@ -1,4 +1,7 @@
-"""The `capi-rollout verify DIR` command: parse the flags, print the findings and set the exit code."""
+"""The `capi-rollout verify DIR` command: parse the flags, print the findings and set the exit code.
+
+The imports inside functions keep the start of the CLI fast.
+"""
 
 import os
 from pathlib import Path
@@ -70,7 +73,7 @@ def verify(
     except YamlLimitExceeded as error:
         text = f"{shell.quote_path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
         raise _usage_error(text) from error
-    _print_and_exit(report, output, folder, options, has_since=since is not None)
+    _print_and_exit(report, output, folder, options, is_since_given=since is not None)
 
 
 def _usage_error(text: str) -> CommandError:
@@ -97,6 +100,41 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
             text = f"{file} is outside the current directory. Next: cd to the repository's root"
             raise _usage_error(text)
     return ".", files
+
+
+def _print_and_exit(
+    report: "VerifyReport", output: ReportFormat, folder: str, options: "VerifyOptions", *, is_since_given: bool
+) -> None:
+    """Print the `verify` report and set the exit code.
+
+    The command fails if the report has errors, or if the requested files or changes could not be verified.
+    """
+    from workflows.verify.findings import Severity
+    from workflows.verify.render import format_summary, render_report
+
+    quoted_folder = shell.quote_path(folder)
+    _require_files(report, quoted_folder, options)
+
+    # A failed comparison is an error only if the user has asked for one. Otherwise it is just a note.
+    fatal_comparison_error = report.comparison_error if is_since_given else ""
+    if text := render_report(report, output, fatal_comparison_error):
+        typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
+
+    notes = _comparison_notes(report, options.base_revision, is_since_given=is_since_given)
+    for note in (*notes, *report.skipped_check_messages, *report.unset_safeguard_messages):
+        print_message(shell.escape_unprintable(note))
+    print_message(format_summary(report))
+
+    if report.count_findings(Severity.ERROR):
+        raise typer.Exit(Exit.REFUSED)
+    if fatal_comparison_error:
+        message = f"--since {options.base_revision}: {fatal_comparison_error}, nothing was compared with it"
+        raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
+    if not report.checked_object_count and not report.undeployed_object_count:
+        raise _usage_error(
+            f"{quoted_folder}: {report.file_count} YAML files and no relevant objects (MachineDeployment, "
+            "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
+        )
 
 
 def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
@@ -130,48 +168,12 @@ def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyO
         print_message(message)
 
 
-def _comparison_notes(report: "VerifyReport", since: str, *, has_since: bool) -> list[str]:
+def _comparison_notes(report: "VerifyReport", base_revision: str, *, is_since_given: bool) -> list[str]:
     """Return why no change was verified, if the comparison failed or found no difference."""
     notes = []
     if report.comparison_error:
-        notes.append(f"changes since {since} were not verified ({report.comparison_error})")
+        notes.append(f"changes since {base_revision} were not verified ({report.comparison_error})")
     if report.is_unchanged:
-        hint = "" if has_since else "; --since names another commit"
-        notes.append(f"nothing differs from {since}: there was no change to verify{hint}")
+        hint = "" if is_since_given else "; --since names another commit"
+        notes.append(f"nothing differs from {base_revision}: there was no change to verify{hint}")
     return notes
-
-
-def _print_and_exit(
-    report: "VerifyReport", output: ReportFormat, folder: str, options: "VerifyOptions", *, has_since: bool
-) -> None:
-    """Print the `verify` report and set the exit code.
-
-    The command fails if the report has errors, or if the requested files or changes could not be verified. `has_since`
-    is true if the user passed --since.
-    """
-    from workflows.verify.findings import Severity
-    from workflows.verify.render import format_summary, render_report
-
-    quoted_folder = shell.quote_path(folder)
-    _require_files(report, quoted_folder, options)
-
-    # A failed comparison is an error only if the user has asked for one. Otherwise it is just a note.
-    comparison_error = report.comparison_error if has_since else ""
-    if text := render_report(report, output, comparison_error):
-        typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
-
-    notes = _comparison_notes(report, options.base_revision, has_since=has_since)
-    for note in (*notes, *report.skipped_check_messages, *report.unset_safeguard_messages):
-        print_message(shell.escape_unprintable(note))
-    print_message(format_summary(report))
-
-    if report.count_findings(Severity.ERROR):
-        raise typer.Exit(Exit.REFUSED)
-    if comparison_error:
-        message = f"--since {options.base_revision}: {comparison_error}, nothing was compared with it"
-        raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
-    if not report.checked_object_count and not report.undeployed_object_count:
-        raise _usage_error(
-            f"{quoted_folder}: {report.file_count} YAML files and no relevant objects (MachineDeployment, "
-            "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
-        )

@@ -34,14 +34,13 @@ class Commit:
         """Load the file list of the merge base. Raises CommitUnavailable."""
         self.repository = repository
         self._files: dict[str, _CommittedFile] = {}
-        self._names: set[str] = set()
-        """All files and folders."""
+        self._file_and_folder_names: set[str] = set()
         self._links_and_submodules: set[str] = set()
         """Symlinks and submodules, below which any path may exist."""
         self._absent_submodules: dict[str, TreeEntry] = {}
         """The submodules that are not checked out."""
         self.changed_file_names: set[str] = set()
-        """Files that differ between this commit and the working tree."""
+        """The tracked files that differ between this commit and the working tree."""
 
         commit = repository.resolve_commit(revision)
         base = commit if revision == tip else repository.find_merge_base(commit, tip)
@@ -50,11 +49,12 @@ class Commit:
     def _index_files(self, repository: Repository, commit: str, prefix: str) -> None:
         """Index the files of a git commit so that they can be read by path.
 
-        The files of checked-out submodules are included, as of the commits at which they are pinned.
+        The files of checked-out submodules are included, as of the commits at which they are pinned. `prefix` is
+        the submodule's folder with a trailing slash, and empty for the main repository.
         """
         self.changed_file_names |= {prefix + name for name in repository.list_changed_files(commit)}
         for name, entry in repository.read_tree(commit).items():
-            self._names.update(path_prefixes(prefix + name))
+            self._file_and_folder_names.update(path_prefixes(prefix + name))
             if entry.mode in (SYMLINK_MODE, SUBMODULE_MODE):
                 self._links_and_submodules.add(prefix + name)
             if entry.mode != SUBMODULE_MODE:
@@ -70,10 +70,13 @@ class Commit:
                 self._absent_submodules[prefix + name] = entry
 
     def find_changed_file_names(self, other: "Commit | None") -> set[str]:
-        """Return the files and submodules that differ in another commit, or else in the working tree."""
+        """Return the files and submodules that differ in `other`, or in the working tree if it is None.
+
+        Unlike `changed_file_names`, this includes untracked files and submodules that are not checked out.
+        """
         if other is None:
             moved_submodules = self._find_moved_absent_submodules()
-            return self.changed_file_names | self._untracked | moved_submodules
+            return self.changed_file_names | self._untracked_names | moved_submodules
 
         entries = self._entries()
         other_entries = other._entries()
@@ -95,7 +98,7 @@ class Commit:
         return file_entries | self._absent_submodules
 
     @cached_property
-    def _untracked(self) -> set[str]:
+    def _untracked_names(self) -> set[str]:
         """The names of the untracked files in the working tree, including those in submodules."""
         repositories = {file.repository for file in self._files.values()}
         repositories.add(self.repository)
@@ -132,11 +135,11 @@ class Commit:
         name = self._resolve_links(self.repository.relative_path(path))
         if name not in self._files:
             return None
-        return decode_text(self._content(name))
+        return decode_text(self._read_bytes(name))
 
     def exists(self, path: str) -> bool:
         name = self.repository.relative_path(path)
-        if name == "." or name in self._names:
+        if name == "." or name in self._file_and_folder_names:
             return True
         # Any path may exist below a symlink or a submodule.
         return any(prefix in self._links_and_submodules for prefix in path_prefixes(name))
@@ -148,12 +151,12 @@ class Commit:
         return self._list_files(folder, hidden=True)
 
     def _list_files(self, folder: str, *, hidden: bool) -> Iterator[str]:
-        root = self.repository.relative_path(folder)
+        folder_name = self.repository.relative_path(folder)
         for name in sorted(self._files):
-            is_inside = root == "." or name.startswith(f"{root}/")
+            is_inside = folder_name == "." or name.startswith(f"{folder_name}/")
             if not is_inside or not is_source_file(os.path.basename(name)):
                 continue
-            relative_path = os.path.relpath(name, root)
+            relative_path = os.path.relpath(name, folder_name)
             if is_hidden(relative_path) is hidden:
                 yield os.path.normpath(f"{folder}/{relative_path}")
 
@@ -163,28 +166,28 @@ class Commit:
         That is `folder` itself if it is unchanged, else a copy in `scratch`. In the copy, symlinks become files. Chart
         archives from `helm dependency build` are not in git, so they are copied from the working tree.
         """
-        root = self.repository.relative_path(folder)
-        if not paths_below(root, [*self.changed_file_names, *self._untracked]):
+        folder_name = self.repository.relative_path(folder)
+        if not paths_below(folder_name, [*self.changed_file_names, *self._untracked_names]):
             return folder
 
-        files = {}
+        content_by_name = {}
         for archive in Path(folder).glob("charts/*.tgz"):
             if archive.is_file():
-                files[f"charts/{archive.name}"] = archive.read_bytes()
+                content_by_name[f"charts/{archive.name}"] = archive.read_bytes()
 
-        for name in paths_below(root, [*self._files]):
+        for name in paths_below(folder_name, [*self._files]):
             target = self._resolve_links(name)
             # A crafted commit can have a name such as `../x`, which would be written outside `scratch`.
-            leaves_the_copy = any(part in ("", "..") for part in name.split("/"))
-            if target in self._files and not leaves_the_copy:
-                files[os.path.relpath(name, root)] = self._content(target)
+            escapes_scratch = any(part in ("", "..") for part in name.split("/"))
+            if target in self._files and not escapes_scratch:
+                content_by_name[os.path.relpath(name, folder_name)] = self._read_bytes(target)
 
-        for name, content in files.items():
+        for name, content in content_by_name.items():
             Path(scratch, name).parent.mkdir(parents=True, exist_ok=True)
             Path(scratch, name).write_bytes(content)
         return scratch
 
-    def _content(self, name: str) -> bytes:
+    def _read_bytes(self, name: str) -> bytes:
         repository, entry = self._files[name]
         return repository.read_blob(entry.object_id)
 
@@ -193,6 +196,6 @@ class Commit:
         for _ in range(MAX_SYMLINK_DEPTH):
             if name not in self._files or self._files[name].entry.mode != SYMLINK_MODE:
                 break
-            link_text = os.fsdecode(self._content(name))
+            link_text = os.fsdecode(self._read_bytes(name))
             name = os.path.normpath(os.path.join(os.path.dirname(name), link_text))
         return name

@@ -75,7 +75,7 @@ class Worktree:
         self._top = os.path.realpath(top) if top is not None else None
         self._listed_folder: str | None = None
         """The folder that was listed last. It serves as the boundary if `top` is unknown."""
-        self._folders = RealPathCache()
+        self._real_paths = RealPathCache()
 
     def read_text(self, path: str) -> str | None:
         try:
@@ -109,7 +109,7 @@ class Worktree:
         3. It is a symlink, which is reported as unreadable.
         4. Any other file counts as missing.
         """
-        real_path = self._folders.resolve_parent(path)
+        real_path = self._real_paths.resolve_parent(path)
         is_link = os.path.islink(real_path)
         if is_link:
             real_path = os.path.realpath(real_path)
@@ -118,10 +118,9 @@ class Worktree:
         if not boundary:
             return real_path
 
-        # If the tree's top is unknown, a path such as `../base/a.yaml` may openly leave the listed folder.
-        # A path that looks as if it is inside must not leave it through a parent folder that is a symlink.
-        may_leave = not is_link and not self._top
-        if may_leave and not is_within(os.path.abspath(path), boundary):
+        # Case 1 tests the path as written, so it does not admit one that leaves through a symlinked parent folder.
+        allows_outside_path = not is_link and not self._top
+        if allows_outside_path and not is_within(os.path.abspath(path), boundary):
             return real_path
         if is_within(real_path, boundary) or os.path.isdir(real_path):
             return real_path
@@ -157,9 +156,9 @@ def decode_text(content: bytes) -> str:
 
 def _walk(top: str, *, include_hidden: bool = False) -> Iterator[str]:
     """Yield the source files below `top`, depth first and sorted, and each folder that cannot be listed."""
-    pending = [top]
-    while pending:
-        folder = pending.pop()
+    folders_to_visit = [top]
+    while folders_to_visit:
+        folder = folders_to_visit.pop()
         try:
             with os.scandir(folder) as listing:
                 entries = sorted(listing, key=lambda entry: entry.name)
@@ -170,7 +169,7 @@ def _walk(top: str, *, include_hidden: bool = False) -> Iterator[str]:
         subfolders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
         for name in sorted(subfolders - {".git"}, reverse=True):  # the last one pushed is visited first
             if include_hidden or not name.startswith("."):
-                pending.append(f"{folder}/{name}")
+                folders_to_visit.append(f"{folder}/{name}")
         for entry in entries:
             if is_source_file(entry.name) and entry.name not in subfolders:
                 yield f"{folder}/{entry.name}"

@@ -31,6 +31,7 @@ GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_F
 the wrong repository.
 """
 OFFLINE_ENVIRONMENT = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
+"""Keeps git from fetching and from taking optional locks, and keeps its messages in English for parsing."""
 ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")
 """The first bytes of files encrypted by git-crypt and transcrypt."""
 SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
@@ -42,7 +43,7 @@ _CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 
 
 class CommitUnavailable(Exception):
-    """Raised if there is no commit to compare with. `fetch_command` fetches it, if that is possible."""
+    """Raised if git fails or lacks the commit to compare with. `fetch_command` is a suggested fix, or empty."""
 
     def __init__(self, why: str, fetch: str = "") -> None:
         super().__init__(why)
@@ -68,15 +69,17 @@ class Repository:
         self.root_path = os.path.realpath(output.removesuffix("\n"))
         if not os.path.exists(f"{self.root_path}/.git"):
             raise CommitUnavailable(f"core.worktree is {self.root_path}, which is not a repository")
-        self._process: subprocess.Popen[bytes] | None = None
-        self._folders = RealPathCache()
+        self._cat_file_process: subprocess.Popen[bytes] | None = None
+        self._real_paths = RealPathCache()
         self._open_submodules: dict[str, Repository] = {}
 
     def resolve_commit(self, name: str) -> str:
         """Resolve a revision to its full commit hash. Raises CommitUnavailable."""
-        revision = f"{name}^{{commit}}"
+        commit_expression = f"{name}^{{commit}}"
         try:
-            sha = git_output(self.root_path, "rev-parse", "--verify", "--quiet", "--end-of-options", revision).strip()
+            sha = git_output(
+                self.root_path, "rev-parse", "--verify", "--quiet", "--end-of-options", commit_expression
+            ).strip()
         except CommitUnavailable:
             sha = ""
         if not sha.isalnum():  # for a name such as `^main`, git prints `^HASH`
@@ -84,10 +87,10 @@ class Repository:
             raise CommitUnavailable(f"there is no commit {name} in {where}", self._fetch_command(name))
         return sha
 
-    def _fetch_command(self, name: str) -> str:
-        """Return the command to suggest if the revision `name`, such as `origin/main~2`, is not in this clone."""
+    def _fetch_command(self, revision: str) -> str:
+        """Return the command to suggest if the revision, such as `origin/main~2`, is not in this clone."""
         remotes = git_output(self.root_path, "remote").split()
-        remote, _, branch = name.partition("/")
+        remote, _, branch = revision.partition("/")
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
             refspec = shell.quote_word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
@@ -128,11 +131,11 @@ class Repository:
     def list_changed_files(self, commit: str) -> set[str]:
         """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
-        output = git_output(self.root_path, "diff", *arguments, commit, settings=self._without_filters)
+        output = git_output(self.root_path, "diff", *arguments, commit, settings=self._filter_disabling_settings)
         return {name for name in output.split("\0") if name}
 
     @property
-    def _without_filters(self) -> dict[str, str]:
+    def _filter_disabling_settings(self) -> dict[str, str]:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
         output = run_git(self.root_path, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
         drivers = {name.rpartition(".")[0] for name in output.split("\0") if name}
@@ -174,10 +177,10 @@ class Repository:
 
     def is_trackable(self, path: str) -> bool:
         """Return whether git tracks the file or folder, or would: that is, it is not ignored."""
-        return self._ignored.isdisjoint(path_prefixes(self.relative_path(path)))
+        return self._ignored_names.isdisjoint(path_prefixes(self.relative_path(path)))
 
     @cached_property
-    def _ignored(self) -> set[str]:
+    def _ignored_names(self) -> set[str]:
         """Return the files and the whole folders that git ignores."""
         output = git_output(
             self.root_path, "ls-files", "--others", "--ignored", "--exclude-standard", "--directory", "-z"
@@ -196,7 +199,7 @@ class Repository:
 
     def relative_path(self, path: str) -> str:
         """Return a working-tree file's path relative to the repository root."""
-        real_path = self._folders.resolve_parent(path)
+        real_path = self._real_paths.resolve_parent(path)
         if real_path.startswith(f"{self.root_path}/"):
             return real_path.removeprefix(f"{self.root_path}/")
         return os.path.relpath(real_path, self.root_path)
@@ -217,18 +220,18 @@ class Repository:
 
     def _cat_file_pipes(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
-        if self._process is None:
+        if self._cat_file_process is None:
             command = ("git", "-C", self.root_path, *SAFETY_OPTIONS, "cat-file", "--batch")
-            self._process = subprocess.Popen(  # noqa: S603
+            self._cat_file_process = subprocess.Popen(  # noqa: S603
                 command,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.DEVNULL,
                 env=_environment({}),
             )
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        return self._process.stdin, self._process.stdout
+        assert self._cat_file_process.stdin is not None
+        assert self._cat_file_process.stdout is not None
+        return self._cat_file_process.stdin, self._cat_file_process.stdout
 
     def open_submodule(self, name: str) -> "Repository":
         """Return the repository of a checked-out submodule."""
@@ -239,8 +242,8 @@ class Repository:
     def close(self) -> None:
         for submodule in self._open_submodules.values():
             submodule.close()
-        if self._process is not None:
-            self._process.communicate()
+        if self._cat_file_process is not None:
+            self._cat_file_process.communicate()
 
 
 def _has_git_folder_above(folder: str) -> bool:
@@ -256,7 +259,7 @@ def _has_git_folder_above(folder: str) -> bool:
 def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
     """Run git and return its output. Raises CommitUnavailable if it fails."""
     process = run_git(folder, *arguments, settings=settings)
-    if b"promisor remote" in process.stderr:
+    if b"promisor remote" in process.stderr:  # git's term for the remote that has a partial clone's missing files
         raise _partial_clone_error()
     if process.returncode:
         message = process.stderr.decode(errors="replace").strip() or arguments[-1]

@@ -4,7 +4,8 @@ The objects that such a source creates are unknown, but what goes into it can be
 HelmRelease, the objects that the spec names, and the files of the chart and its values. Callers search these inputs,
 for example for the name of a cluster.
 
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
+An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it. A *build* is the result
+of rendering one source of an applier, and is *partial* if some of that source could not be rendered.
 """
 
 import os
@@ -24,7 +25,7 @@ from workflows.yamls.located import YamlNode
 _VALUES_SUFFIXES = (".yaml", ".yml", ".json")
 _PATH_PREFIX = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")
 """Matches the start of a values file's path that only says what it is relative to: `$ref/`, `/`, `./` or `../`."""
-_VARIABLE = re.compile(r"\{\{.*?\}\}")
+_TEMPLATE_VARIABLE = re.compile(r"\{\{.*?\}\}")
 _HELM_PATH_KEYS = ("valuesFile", "additionalValuesFiles", "chartHome", "values")
 """The keys of a kustomization's Helm settings that name files or folders."""
 
@@ -39,7 +40,7 @@ def may_have_unread_manifests(applier: Applier) -> bool:
 
     These come from charts, plugins, remote bases or other repositories.
     """
-    return bool(applier.external_source_description) or any(problem.rule == "unread" for problem in applier.findings)
+    return bool(applier.external_source_description) or any(finding.rule == "unread" for finding in applier.findings)
 
 
 def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, TextByPath]:
@@ -50,6 +51,7 @@ def read_applier_inputs(tree: Tree, applier: Applier) -> tuple[Any, TextByPath]:
 
 
 def _input_paths(tree: Tree, applier: Applier) -> set[str]:
+    """Return the applier's own files, and the chart and values files that it may read."""
     chart_inputs: set[str] = set()
     for build in applier.builds:
         if build.is_partial:
@@ -71,18 +73,18 @@ def _chart_folders(tree: Tree, applier: Applier) -> set[str]:
 def find_chart_inputs(tree: Tree, build: Build) -> Iterator[str]:
     """Yield the values files and chart folders that a build's `helmCharts` may name."""
     for folder in build.kustomize_folders:
-        content = tree.document_cache.read_kustomization(folder)
-        if content is None or not any(map(content.at, HELM_CHART_KEYS)):
+        kustomization = tree.document_cache.read_kustomization(folder)
+        if kustomization is None or not any(map(kustomization.at, HELM_CHART_KEYS)):
             continue
         paths = ["charts"]  # the default of `chartHome`
         for key in (*HELM_CHART_KEYS, "helmGlobals"):
-            if settings := content.at(key):
-                paths += _paths_in(settings)
+            if settings := kustomization.at(key):
+                paths += _paths_in_helm_settings(settings)
         for path in paths:
             yield os.path.normpath(f"{folder}/{path}")
 
 
-def _paths_in(settings: YamlNode) -> Iterator[str]:
+def _paths_in_helm_settings(settings: YamlNode) -> Iterator[str]:
     for node in _walk_nodes(settings):
         for key, value in node.entries().items():
             if key in _HELM_PATH_KEYS:
@@ -103,13 +105,14 @@ def _read_referenced_objects(tree: Tree, manifest: Object) -> set[str]:
 
 
 def _read_values_files(tree: Tree, manifest: Object) -> TextByPath:
+    """Return the text of each YAML or JSON file that a string in the manifest's spec may refer to."""
     spec = manifest.root.at("spec") or manifest.root
     names = {node.text() for node in _walk_nodes(spec) if node.text().endswith(_VALUES_SUFFIXES)}
     texts = {}
     for name in names:
         # The folder that a name is relative to is not known here, so any file that ends like it counts.
         relative_name = _PATH_PREFIX.sub("", name)
-        pattern = _VARIABLE.sub("*", relative_name)  # `{{cluster}}.yaml` becomes `*.yaml`
+        pattern = _TEMPLATE_VARIABLE.sub("*", relative_name)  # `{{cluster}}.yaml` becomes `*.yaml`
         for path in tree.paths:
             if fnmatchcase(f"/{path}", f"*/{pattern}"):
                 texts[path] = tree.document_cache.read_text(path)
@@ -121,18 +124,18 @@ def find_referenced_objects(tree: Tree, manifest: Object) -> Iterator[Object]:
     if not tree.checked_appliers:
         return
 
-    visible = tree.index_visible_objects(tree.checked_appliers[0], name_of)
+    objects_by_name = tree.index_visible_objects(tree.checked_appliers[0], name_of)
     for reference in _walk_nodes(manifest.root.at("spec") or manifest.root):
         kind = reference.text("kind")
         name = reference.text("name")
         if not kind:
             continue
-        deployed = [resource for _, resource in visible.get(name, []) if resource.kind == kind]
+        deployed = [resource for _applier, resource in objects_by_name.get(name, []) if resource.kind == kind]
         if deployed:
             yield from deployed
         else:
             # If the manifest is applied from outside this repository, its inputs may look undeployed too.
-            yield from (resource for _, resource in tree.find_by_name(name) if resource.kind == kind)
+            yield from (resource for _applier, resource in tree.find_by_name(name) if resource.kind == kind)
 
 
 def _walk_nodes(node: YamlNode) -> Iterator[YamlNode]:

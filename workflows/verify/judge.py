@@ -8,6 +8,9 @@
    commit is missing, the report says so, and still has the other findings.
 4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
 
+A *tree* is the repository's content at one revision. An *applier* is an Argo CD Application, a Flux object or a plain
+folder that applies manifests to a cluster.
+
 Object and change rules run in two *passes*: first for the appliers that the repository deploys, and then for the
 undeployed rest, such as a folder of samples. Errors of the second pass become warnings. `Tree.checked_appliers` holds
 the appliers of the current pass.
@@ -28,10 +31,7 @@ from workflows.verify.git import CommitUnavailable, Repository
 from workflows.verify.loading import load_tree
 from workflows.verify.report import VerifyReport
 from workflows.verify.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
-from workflows.verify.rules import (
-    config_file,
-    safeguards,
-)
+from workflows.verify.rules import config_file, safeguards
 from workflows.verify.settings import read_settings
 from workflows.verify.sources import DocumentCache
 from workflows.verify.tree import Tree
@@ -73,49 +73,49 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         repository = Repository(folder)
 
     worktree = Worktree(repository.root_path if repository else None)
-    patterns = (*options.exclude_patterns, *read_settings(worktree, folder).exclude)
+    exclude_patterns = (*options.exclude_patterns, *read_settings(worktree, folder).exclude)
     if repository:
-        files = FilteredFiles(worktree, folder, patterns, repository.is_trackable)
+        files = FilteredFiles(worktree, folder, exclude_patterns, repository.is_trackable)
     else:
-        files = FilteredFiles(worktree, folder, patterns)
+        files = FilteredFiles(worktree, folder, exclude_patterns)
     document_cache = DocumentCache(files)
-    tree = _load_repository(document_cache, folder, repository, options.helm_path)
+    tree = _load_tree_with_git(document_cache, folder, repository, options.helm_path)
 
     findings = _tree_findings(tree)
     try:
-        comparison = _compare_with_commit(tree, folder, repository, patterns, options)
+        comparison = _compare_with_commit(tree, folder, repository, exclude_patterns, options)
     finally:
         if repository:
             repository.close()
     findings += comparison.findings
 
-    reported = findings
+    selected_findings = findings
     if options.selected_paths:
-        reported = [finding for finding in findings if finding.place.path in options.selected_paths]
+        selected_findings = [finding for finding in findings if finding.place.path in options.selected_paths]
     known_paths = {*tree.paths, *tree.used_files, *files.excluded_paths}
     return VerifyReport(
-        findings=tuple(redirect_to_config_file(_sort_and_deduplicate(reported), document_cache)),
+        findings=tuple(redirect_to_config_file(_sort_and_deduplicate(selected_findings), document_cache)),
         file_count=len(tree.paths),
-        checked_object_count=len(_checked_objects(tree, deployed=True)),
+        checked_object_count=len(_checked_object_keys(tree, deployed=True)),
         comparison_error=comparison.error,
         fetch_command=comparison.fetch_command,
         is_unchanged=comparison.is_unchanged,
-        undeployed_object_count=len(_checked_objects(tree, deployed=False)),
+        undeployed_object_count=len(_checked_object_keys(tree, deployed=False)),
         excluded_file_count=len(files.excluded_paths),
-        omitted_finding_count=len(set(findings)) - len(set(reported)),
+        omitted_finding_count=len(set(findings)) - len(set(selected_findings)),
         unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
         skipped_check_messages=tuple(summarize_unchecked(tree.skipped_check_findings)),
         unset_safeguard_messages=tuple(safeguards.describe_unset_safeguards(tree)),
     )
 
 
-def _load_repository(
-    document_cache: DocumentCache, folder: str, repository: Repository | None, helm: str | None
+def _load_tree_with_git(
+    document_cache: DocumentCache, folder: str, repository: Repository | None, helm_path: str | None
 ) -> Tree:
     if repository is None:
-        return load_tree(document_cache, folder, top=None, remotes=set(), helm=helm)
+        return load_tree(document_cache, folder, top=None, remotes=set(), helm=helm_path)
 
-    tree = load_tree(document_cache, folder, repository.root_path, repository.remote_urls(), helm)
+    tree = load_tree(document_cache, folder, repository.root_path, repository.remote_urls(), helm_path)
     tree.stores_plaintext = repository.stores_plaintext
     tree.is_trackable = repository.is_trackable
     return tree
@@ -130,28 +130,31 @@ def _tree_findings(tree: Tree) -> list[VerifyFinding]:
 
 
 def _compare_with_commit(
-    tree: Tree, folder: str, repository: Repository | None, patterns: tuple[str, ...], options: VerifyOptions
+    tree: Tree, folder: str, repository: Repository | None, exclude_patterns: tuple[str, ...], options: VerifyOptions
 ) -> _Comparison:
+    """Run the change rules. If git fails partway, return its error with the findings up to that point."""
     findings: list[VerifyFinding] = []
     try:
-        # Outside a repository, the second attempt to open one raises the reason for the report.
+        # If `repository` is None, opening it fails again here, and the report then says why.
         commit = Commit(repository or Repository(folder), options.base_revision)
         if not commit.changed_file_names and not commit.repository.list_untracked_files():
             return _Comparison(is_unchanged=True)
-        findings += _change_findings(tree, commit, patterns, options)
+        findings += _change_findings(tree, commit, exclude_patterns, options)
     except CommitUnavailable as error:
         return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch_command)
     return _Comparison(tuple(findings))
 
 
 def _change_findings(
-    tree: Tree, commit: Commit, patterns: tuple[str, ...], options: VerifyOptions
+    tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions
 ) -> Iterator[VerifyFinding]:
     """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
-    files = FilteredFiles(commit, tree.folder, patterns)
+    files = FilteredFiles(commit, tree.folder, exclude_patterns)
     document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
-    before = _load_repository(document_cache, tree.folder, commit.repository, options.helm_path)
-    rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.base_revision) for rule in CHANGE_RULES)
+    base_tree = _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
+    rules: tuple[Rule, ...] = tuple(
+        partial(rule, before=base_tree, since=options.base_revision) for rule in CHANGE_RULES
+    )
     return _run_rules(tree, rules)
 
 
@@ -175,7 +178,7 @@ def _as_warning(finding: VerifyFinding) -> VerifyFinding:
     return replace(finding, severity=Severity.WARNING, description=f"{finding.description}{NOT_APPLIED_SUFFIX}")
 
 
-def _checked_objects(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
+def _checked_object_keys(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
     """Return a key for each checked object. Objects of the same name in different folders count separately."""
     return {
         (*resource.key, os.path.dirname(resource.file_path))

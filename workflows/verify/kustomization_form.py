@@ -18,8 +18,8 @@ Shape = Any
 It is a type name such as TEXT, a list that holds the type of its items, or a dict that maps each key to its type.
 """
 
-_GVK = {"group": TEXT, "version": TEXT, "kind": TEXT}
-_SELECTOR = {**_GVK, "name": TEXT, "namespace": TEXT, "annotationSelector": TEXT, "labelSelector": TEXT}
+_GROUP_VERSION_KIND = {"group": TEXT, "version": TEXT, "kind": TEXT}
+_SELECTOR = {**_GROUP_VERSION_KIND, "name": TEXT, "namespace": TEXT, "annotationSelector": TEXT, "labelSelector": TEXT}
 _PATCH = {
     "path": TEXT,
     "patch": TEXT,
@@ -43,7 +43,7 @@ _GENERATOR = {
     "options": _GENERATOR_OPTIONS,
 }
 _IMAGE = dict.fromkeys(("name", "newName", "tagSuffix", "newTag", "digest"), TEXT)
-_FIELD = {**_GVK, "path": TEXT, "create": BOOLEAN}
+_FIELD = {**_GROUP_VERSION_KIND, "path": TEXT, "create": BOOLEAN}
 
 KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
     "apiVersion": TEXT,
@@ -101,7 +101,7 @@ def normalize_keys(content: YamlNode) -> YamlNode:
 
 def find_violations(content: YamlNode) -> Iterator[SchemaViolation]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
-    yield from _check_value(content, KUSTOMIZATION_SCHEMA, path="")
+    yield from _check_value(content, KUSTOMIZATION_SCHEMA, key_path="")
 
     kind = content.text("kind") or "Kustomization"
     if kind not in API_VERSIONS:
@@ -117,34 +117,35 @@ def find_violations(content: YamlNode) -> Iterator[SchemaViolation]:
         yield content.place, "is empty"
 
 
-def _check_value(node: YamlNode, shape: Shape, path: str) -> Iterator[SchemaViolation]:
+def _check_value(node: YamlNode, shape: Shape, key_path: str) -> Iterator[SchemaViolation]:
     if node.value is None or shape == ANY:
         return
     if isinstance(shape, dict):
-        yield from _check_mapping(node, shape, path)
+        yield from _check_mapping(node, shape, key_path)
     elif isinstance(shape, list):
         if not isinstance(node.value, list):
-            yield node.place, f"{path} is not a list"
+            yield node.place, f"{key_path} is not a list"
             return
+        (item_shape,) = shape
         for item in node.value:
-            yield from _check_value(item, shape[0], path)
+            yield from _check_value(item, item_shape, key_path)
     elif not _has_type(node, shape):
-        yield node.place, f"{path} is {_describe(node)}, expected {shape}"
+        yield node.place, f"{key_path} is {_describe_value(node)}, expected {shape}"
 
 
-def _check_mapping(node: YamlNode, shape: dict[str, Shape], path: str) -> Iterator[SchemaViolation]:
+def _check_mapping(node: YamlNode, shape: dict[str, Shape], key_path: str) -> Iterator[SchemaViolation]:
     if not isinstance(node.value, dict):
-        yield node.place, f"{path} is {_describe(node)}, expected a mapping"
+        yield node.place, f"{key_path} is {_describe_value(node)}, expected a mapping"
         return
 
     field_shapes = {key.lower(): field_shape for key, field_shape in shape.items()}
     for key, child in node.value.items():
         field_shape = field_shapes.get(key.lower())
-        field = f"{path}.{key}" if path else key
+        child_path = f"{key_path}.{key}" if key_path else key
         if field_shape is None:
-            yield child.place, f"{field} is not a field of a kustomization"
+            yield child.place, f"{child_path} is not a field of a kustomization"
         else:
-            yield from _check_value(child, field_shape, field)
+            yield from _check_value(child, field_shape, child_path)
 
 
 def _has_type(node: YamlNode, shape: str) -> bool:
@@ -158,7 +159,7 @@ def _has_type(node: YamlNode, shape: str) -> bool:
     return isinstance(value, str)
 
 
-def _describe(node: YamlNode) -> str:
+def _describe_value(node: YamlNode) -> str:
     if isinstance(node.value, dict):
         return "a mapping"
     if isinstance(node.value, list):
