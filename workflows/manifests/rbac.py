@@ -139,11 +139,11 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
         hook_accounts = (HOOK_ACCOUNT, *user_service_account_names(site))
         yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, service_account_names=hook_accounts)
 
-    readers = (*step_accounts, DRILL_ACCOUNT)
+    reader_accounts = (*step_accounts, DRILL_ACCOUNT)
     for namespace, rules in checks.rbac_rules_by_namespace(site).items():
-        yield BoundRole(checks.ROLE_NAME, namespace, rules, service_account_names=readers)
+        yield BoundRole(checks.ROLE_NAME, namespace, rules, service_account_names=reader_accounts)
     for namespace, rules in preconditions.rbac_rules_by_namespace(site).items():
-        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, service_account_names=readers)
+        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, service_account_names=reader_accounts)
 
     for namespace in site.namespaces:
         yield from _step_roles(site, namespace, step_accounts)
@@ -176,7 +176,7 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
 
 
 def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
-    """Yield the Roles with which the triggers read the control planes of a namespace."""
+    """Yield the Roles with which the event source and the backstop read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
         rules = rbac_rules_for(control_planes, EVENT_SOURCE_VERBS)
@@ -186,7 +186,7 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
 
 
 def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
-    """Yield the Roles of the backstop, the scheduled job that looks for rollouts whose event was lost."""
+    """Yield the Roles of the backstop in a namespace that holds Clusters."""
     provider_kinds: list[Kind] = []
     for adapter in site.adapters_in(namespace):
         provider_kinds += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
@@ -214,7 +214,7 @@ def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
             SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, service_account_names=(SUBMITTER_ACCOUNT,)
         )
     if "guards" in site.service_accounts:
-        yield from _guard_roles(site)
+        yield from _guards_account_roles(site)
 
 
 def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
@@ -226,19 +226,19 @@ def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
             yield BoundRole(name, site.argo.namespace, (rule,), service_account_names=(account,))
 
 
-def _guard_roles(site: Site) -> Iterator[BoundRole]:
+def _guards_account_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles for users' scripts that call the `guards` API. They may write only Argo's task results."""
     yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, service_account_names=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
         read_rules = _read_only_rules(site, namespace)
         for name, clusters in _split_into_roles(GUARDS_ACCOUNT, site.clusters_in(namespace)):
-            rules = [*read_rules, *_guard_cluster_rules(site, clusters)]
+            rules = [*read_rules, *_guards_account_rules(site, clusters)]
             unique_rules = tuple(dict.fromkeys(rules))
             yield BoundRole(name, namespace, unique_rules, service_account_names=(GUARDS_ACCOUNT,))
 
 
-def _guard_cluster_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[RbacRule]:
+def _guards_account_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[RbacRule]:
     """Yield the rules with which users' scripts read these clusters' Leases, RolloutPermits and templates."""
     leases = tuple(lease_name(cluster.name) for cluster in clusters)
     yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), resource_names=leases)

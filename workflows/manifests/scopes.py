@@ -1,8 +1,8 @@
 """The Argo templates that check the cluster, and roll out the control plane or the workers.
 
-In enforce mode, one step grants the permits to remove machines. In parallel, other steps run each machine's hooks and
-display its progress in the Argo UI. Further steps make the run wait, such as for an approval or for the
-`maxConcurrentClusters` semaphore.
+In enforce mode, one step (the supervisor) grants the permits to remove machines. In parallel, a group of steps for
+each machine (a round) runs its hooks and displays its progress in the Argo UI. Further steps make the run wait, such
+as for an approval or for the `maxConcurrentClusters` semaphore.
 
 For the workers of a site with approvals, the templates call each other like this:
 
@@ -78,14 +78,14 @@ def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
 
     With `tries_hooks`, the step also outputs which hooks get a trial start of their pod before the first permit.
     """
-    results = [file_output(DECISION_OUTPUT, default="unknown")]
+    outputs = [file_output(DECISION_OUTPUT, default="unknown")]
     if site.enforced:
-        results.append(file_output(ENFORCED_OUTPUT, default="1"))
+        outputs.append(file_output(ENFORCED_OUTPUT, default="1"))
     if tries_hooks:
         # If the step image does not write this output, the non-empty default fails the trials instead of skipping them.
-        results.append(file_output(CALL_PARAMETER, default="e30="))  # base64 of {}
-    results += [summary_output(), timeline_output()]
-    return build_step_template(site, "preflight", *results, notifies=False, **INITIAL_PROGRESS)
+        outputs.append(file_output(CALL_PARAMETER, default="e30="))  # base64 of {}
+    outputs += [summary_output(), timeline_output()]
+    return build_step_template(site, "preflight", *outputs, notifies=False, **INITIAL_PROGRESS)
 
 
 def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
@@ -109,7 +109,7 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
         round_steps=build_rounds_template(site),
         wait_steps=build_wait_template(site) if site.suspends else None,
     )
-    return [_build_scope_template(site, template, shared) for template in supervisors]
+    return [_build_scope_template(site, supervisor, shared) for supervisor in supervisors]
 
 
 def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplates) -> Steps:
@@ -170,8 +170,7 @@ def _decision_expression(*steps: str) -> str:
 
 
 def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTemplates) -> Steps:
-    """Return the Argo template that runs two things in parallel: the step that grants permits, and the steps that run
-    each machine's hooks and display its progress.
+    """Return the Argo template that runs the supervisor and the rounds in parallel.
 
     The template holds the `maxConcurrentClusters` semaphore, if that is configured. Argo releases the semaphore whether
     the template succeeds or fails.
@@ -204,6 +203,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
 def _add_supervisor_and_rounds(
     supervision: Steps, supervisor: Script, rounds: Steps, round_sequence_id: str, condition: str | None = None
 ) -> None:
+    """Add the two parallel steps. Both run only if `condition` holds, and the rounds only in enforce mode."""
     with supervision.parallel():
         Step(name="supervise", template=supervisor, when=expression_tag(condition) if condition else None)
         Step(

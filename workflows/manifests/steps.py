@@ -7,7 +7,7 @@ ever interpolated into a program or a command line.
 describes the container. A step returns its results as files in `OUTPUTS_FOLDER`, which `file_output` declares to Argo.
 
 The input `contract` is the version of the interface between the WorkflowTemplate and the image. A site with a cluster
-in enforce mode asks for a higher one, so that an image that cannot run rounds refuses the run.
+in enforce mode asks for a higher one, so that an image that is too old for that mode refuses the run.
 """
 
 from typing import Any
@@ -68,7 +68,7 @@ needs this annotation, or the run would look almost complete.
 
 
 class _GuardsConstructor(ScriptConstructor):
-    """A Hera script constructor for steps that run `python -m guards SUBCOMMAND`.
+    """A Hera script constructor for steps that run `python -m guards VERB`.
 
     The step image then does not need Hera.
     """
@@ -77,6 +77,7 @@ class _GuardsConstructor(ScriptConstructor):
         return "{{inputs.parameters}}"
 
     def transform_template_post_build(self, instance: HeraScript, template: models.Template) -> models.Template:
+        """Set the name shown in the Argo UI: the title, or the name if the title is empty. None sets nothing."""
         title = getattr(instance, "title", "")
         if title is not None:  # without a name, the exit handler would be shown as `<workflow>.onExit`
             template.annotations = display_name_annotation(title or str(instance.name))

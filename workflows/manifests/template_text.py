@@ -36,7 +36,7 @@ _BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "template
 _NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
 _NO_ALIASES = ""
-"""The `owner` of a part of the manifest that gets neither anchors nor aliases."""
+"""The `anchor_prefix` of a part of the manifest that gets neither anchors nor aliases."""
 
 
 @dataclass
@@ -67,22 +67,22 @@ def format_workflow_template(manifest: Manifest) -> str:
     comments = captions.template_comments(manifest)
 
     lines = [_Line(f"# {sentence}") for sentence in captions.header_comment_lines(manifest)]
-    lines += writer.write_block(top_fields, indent="", owner=_NO_ALIASES)
+    lines += writer.write_block(top_fields, indent="", anchor_prefix=_NO_ALIASES)
     lines.append(_Line("spec:"))
-    lines += writer.write_block(spec, indent="  ", owner=_NO_ALIASES)
+    lines += writer.write_block(spec, indent="  ", anchor_prefix=_NO_ALIASES)
 
     lines.append(_Line("  templates:"))
     for template in manifest["spec"]["templates"]:
         lines.append(_Line(f"  # {comments[template['name']]}"))
-        template_lines = writer.write_block(template, indent="    ", owner=template["name"])
-        lines += _as_item(template_lines, indent="  ")
+        template_lines = writer.write_block(template, indent="    ", anchor_prefix=template["name"])
+        lines += _as_list_item(template_lines, indent="  ")
     return "".join(f"{line}\n" for line in lines)
 
 
 class _Writer:
     """A writer of YAML lines that replaces a repeated entry with an alias of its first occurrence.
 
-    An anchor is named OWNER-KEY, such as `preflight-inputs`. The argument `owner` is the `name` of the nearest
+    An anchor is named PREFIX-KEY, such as `preflight-inputs`. The argument `anchor_prefix` is the `name` of the nearest
     enclosing mapping that has one.
 
     Whether an entry needs an anchor is known only when its repetition turns up. The methods therefore return mutable
@@ -93,49 +93,49 @@ class _Writer:
         self._first_occurrences: dict[str, _Occurrence] = {}  # by the JSON of a key and its value
         self._anchors: set[str] = set()
 
-    def write_block(self, collection: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+    def write_block(self, collection: Manifest | list[Any], indent: str, anchor_prefix: str) -> list[_Line]:
         """Return the lines of a mapping or a list in block style."""
         lines = []
         if isinstance(collection, dict):
-            if owner != _NO_ALIASES and collection.get("name"):
-                owner = str(collection["name"])
+            if anchor_prefix != _NO_ALIASES and collection.get("name"):
+                anchor_prefix = str(collection["name"])
             for key, value in collection.items():
-                lines += self._write_entry(key, value, indent, owner)
+                lines += self._write_entry(key, value, indent, anchor_prefix)
         else:
             for item in collection:
-                lines += self._write_item(item, indent, owner)
+                lines += self._write_item(item, indent, anchor_prefix)
         return lines
 
-    def _write_item(self, item: Any, indent: str, owner: str) -> list[_Line]:
+    def _write_item(self, item: Any, indent: str, anchor_prefix: str) -> list[_Line]:
         line = _Line(f"{indent}-")
         if _has_children(item) and not _try_one_line(item, line.head):
-            return _as_item(self.write_block(item, f"{indent}  ", owner), indent)
-        return self._write_value(line, item, indent, owner)
+            return _as_list_item(self.write_block(item, f"{indent}  ", anchor_prefix), indent)
+        return self._write_value(line, item, indent, anchor_prefix)
 
-    def _write_entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
+    def _write_entry(self, key: str, value: Any, indent: str, anchor_prefix: str) -> list[_Line]:
         """Return the lines of a key and its value, or an alias if the same entry has been written before."""
         line = _Line(f"{indent}{format_scalar(key, in_flow=False)}:")
         if key in _NEVER_ALIASED_KEYS:
-            owner = _NO_ALIASES
+            anchor_prefix = _NO_ALIASES
         if key == "when" and isinstance(value, str):
             conditions = _fold_condition(value, line.head)
             if conditions:
                 line.value = ">-"
                 return [line, *_indent_lines(conditions, f"{indent}  ")]
 
-        identity = json.dumps([key, value], sort_keys=True)
-        if owner != _NO_ALIASES and identity in self._first_occurrences:
-            first_line, anchor_name = self._first_occurrences[identity]
+        entry_json = json.dumps([key, value], sort_keys=True)
+        if anchor_prefix != _NO_ALIASES and entry_json in self._first_occurrences:
+            first_line, anchor_name = self._first_occurrences[entry_json]
             return [_Line(line.head, f"*{self._ensure_anchor(first_line, anchor_name)}")]
 
-        lines = self._write_value(line, value, indent, owner)
+        lines = self._write_value(line, value, indent, anchor_prefix)
         is_worth_an_alias = len(lines) > 1 or key in _ALWAYS_ALIASED_KEYS
-        if owner != _NO_ALIASES and is_worth_an_alias:
-            anchor_name = re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
-            self._first_occurrences[identity] = _Occurrence(line, anchor_name)
+        if anchor_prefix != _NO_ALIASES and is_worth_an_alias:
+            anchor_name = re.sub(r"[^\w-]", "-", f"{anchor_prefix}-{key}", flags=re.ASCII)
+            self._first_occurrences[entry_json] = _Occurrence(line, anchor_name)
         return lines
 
-    def _write_value(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
+    def _write_value(self, line: _Line, value: Any, indent: str, anchor_prefix: str) -> list[_Line]:
         """Put the value, or its start, on `line`. Return that line and those below it.
 
         A value takes the first of these styles that suits it:
@@ -161,7 +161,7 @@ class _Writer:
             return [line, *_wrap_flow_items(value, f"{indent}  ")]
 
         child_indent = indent if isinstance(value, list) else f"{indent}  "  # a list's dashes align with its key
-        return [line, *self.write_block(value, child_indent, owner)]
+        return [line, *self.write_block(value, child_indent, anchor_prefix)]
 
     def _ensure_anchor(self, line: _Line, name: str) -> str:
         """Return the anchor of an earlier line. If it has none yet, give it `name`, with a number if that is taken."""
@@ -181,7 +181,7 @@ def _indent_lines(texts: list[str], indent: str) -> Iterator[_Line]:
         yield _Line(indent + text if text else "")
 
 
-def _as_item(lines: list[_Line], indent: str) -> list[_Line]:
+def _as_list_item(lines: list[_Line], indent: str) -> list[_Line]:
     """Turn the lines of a block into a list item, by putting a dash on the first line."""
     lines[0].head = f"{indent}- {lines[0].head.lstrip()}"
     return lines

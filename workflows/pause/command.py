@@ -1,4 +1,10 @@
-"""The `brake` and `release` commands: their options, output and exit codes."""
+"""The `brake` and `release` commands: their options, output and exit codes.
+
+`brake` sets Cluster API's paused annotation on pools and on their MachineSets and Machines, with its author in the
+value. `release` removes only those annotations. Any other pause is called foreign, and stays.
+
+The CLI imports every command at startup, so the modules that are slow to load are imported inside the functions.
+"""
 
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Annotated
@@ -92,20 +98,20 @@ def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = N
         poll = situation.poll
         snapshot = poll.snapshot
         chosen_pools = select_pools(snapshot, pool or ())
-        pauses = _pauses_by_pool(client, snapshot)
+        pauses_by_pool = _read_pauses_by_pool(client, snapshot)
         for chosen_pool in chosen_pools:
-            for line in _foreign_pause_lines(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
+            for line in _foreign_pause_lines(snapshot, chosen_pool, pauses_by_pool.get(chosen_pool, [])):
                 typer.echo(line)
 
-        pools_to_release = [chosen for chosen in chosen_pools if _set_by_brake(pauses.get(chosen, []))]
+        pools_to_release = [chosen for chosen in chosen_pools if _brake_pauses(pauses_by_pool.get(chosen, []))]
         if not pools_to_release:
             typer.echo(f"{snapshot.cluster.name}: nothing to release")
             return
 
-        print_and_confirm(_release_prompt(poll, pools_to_release, pauses), yes)
+        print_and_confirm(_release_prompt(poll, pools_to_release, pauses_by_pool), yes)
         for released_pool in pools_to_release:
-            _lift_brake(client, snapshot, pauses[released_pool])
-    _print_still_braked(snapshot, pauses, released=pools_to_release)
+            _release_pool(client, snapshot, pauses_by_pool[released_pool])
+    _print_still_paused(snapshot, pauses_by_pool, released=pools_to_release)
 
 
 def _warn_of_unpausable_pools(snapshot: "Snapshot", exempt: Iterable[str]) -> None:
@@ -121,28 +127,28 @@ def _print_nothing_to_pause(snapshot: "Snapshot", *, has_exempt_pools: bool) -> 
     typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
 
 
-def _lift_brake(client: "ManagementCluster", snapshot: "Snapshot", pauses: "list[PauseAnnotation]") -> None:
+def _release_pool(client: "ManagementCluster", snapshot: "Snapshot", pauses: "list[PauseAnnotation]") -> None:
     from workflows.pause.pause import remove_pause_annotation
 
-    for pause in _set_by_brake(pauses):
-        was_lifted = remove_pause_annotation(client, snapshot.cluster.namespace, pause)
-        outcome = "released" if was_lifted else "was changed by someone else; left unchanged"
+    for pause in _brake_pauses(pauses):
+        was_released = remove_pause_annotation(client, snapshot.cluster.namespace, pause)
+        outcome = "released" if was_released else "was changed by someone else; left unchanged"
         typer.echo(f"{pause} {outcome}")
 
 
-def _print_still_braked(
-    snapshot: "Snapshot", pauses: "dict[Pool, list[PauseAnnotation]]", released: "list[Pool]"
+def _print_still_paused(
+    snapshot: "Snapshot", pauses_by_pool: "dict[Pool, list[PauseAnnotation]]", released: "list[Pool]"
 ) -> None:
     """Print the command that releases each pool which --pool has left out."""
     from workflows.pause.release import release_pool_command
 
-    for pool, pool_pauses in pauses.items():
-        if _set_by_brake(pool_pauses) and pool not in released:
+    for pool, pauses in pauses_by_pool.items():
+        if _brake_pauses(pauses) and pool not in released:
             command = with_invoked_name(release_pool_command(snapshot, pool))
             typer.echo(f"{pool} stays paused until you run:\n  {command}")
 
 
-def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[PauseAnnotation]]":
+def _read_pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[PauseAnnotation]]":
     """Read the paused annotations of each pool that is paused or has a paused Machine."""
     from workflows.pause.pause import read_pause_annotations
 
@@ -153,21 +159,21 @@ def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[
     return by_pool
 
 
-def _set_by_brake(pauses: "list[PauseAnnotation]") -> "list[PauseAnnotation]":
+def _brake_pauses(pauses: "list[PauseAnnotation]") -> "list[PauseAnnotation]":
     return [pause for pause in pauses if pause.brake_author]
 
 
-def _release_prompt(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[PauseAnnotation]]") -> str:
+def _release_prompt(poll: "Poll", released: "list[Pool]", pauses_by_pool: "dict[Pool, list[PauseAnnotation]]") -> str:
     """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
     from workflows.pause.release import release_warnings
 
     lines = []
     resumed = []
     for pool in released:
-        author = _set_by_brake(pauses[pool])[-1].brake_author  # the pool's own pause is listed last
+        author = _brake_pauses(pauses_by_pool[pool])[-1].brake_author  # the pool's own pause is listed last
         lines.append(f"release {pool}, paused by {printable(author, _MAX_AUTHOR_CHARS)}")
         # Somebody else's pause on the pool itself stays in place.
-        if all(pause.brake_author for pause in pauses[pool] if pause.is_on_pool(pool)):
+        if all(pause.brake_author for pause in pauses_by_pool[pool] if pause.is_on_pool(pool)):
             resumed.append(pool)
     return with_invoked_name("\n".join([*lines, *release_warnings(poll, resumed)]))
 

@@ -58,7 +58,7 @@ class _Brake:
     annotation_value: str
     report: Callable[[str], object]
     failures: dict[str, str] = field(default_factory=dict)
-    """At most one message for each object or listing that failed."""
+    """The error messages. The key is `KIND NAME` for an object, and the pool's UID or the kind for a failed listing."""
 
     def pause(self, kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
@@ -92,20 +92,28 @@ def pause_pools(
     for pool in pools:
         brake.pause(pool_kind(pool.kind, pool.provider), pool.name)
 
-    worker_pools = [pool for pool in pools if pool.scope is Scope.WORKERS]
-    for pool in worker_pools:
-        is_paused = not brake.has_failed_on(pool)  # otherwise no confirmation will come
-        try:
-            for name in _machine_sets_until_confirmed(cluster, snapshot, pool, sleep, wait=is_paused):
-                brake.pause(MACHINE_SET, name)
-        except (KubeError, _PauseNotConfirmed) as error:
-            brake.failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
+    for pool in pools:
+        if pool.scope is Scope.WORKERS:
+            _pause_machine_sets(brake, snapshot, pool, sleep)
+    _pause_updating_machines(brake, snapshot, pools)
+    return list(brake.failures.values())
+
+
+def _pause_machine_sets(brake: _Brake, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object]) -> None:
+    expects_confirmation = not brake.has_failed_on(pool)
     try:
-        for name in _machines_in_update(cluster, snapshot, pools):
+        for name in _machine_sets_until_confirmed(brake.cluster, snapshot, pool, sleep, wait=expects_confirmation):
+            brake.pause(MACHINE_SET, name)
+    except (KubeError, _PauseNotConfirmed) as error:
+        brake.failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
+
+
+def _pause_updating_machines(brake: _Brake, snapshot: Snapshot, pools: Sequence[Pool]) -> None:
+    try:
+        for name in _machines_in_update(brake.cluster, snapshot, pools):
             brake.pause(MACHINE, name)
     except KubeError as error:
         brake.failures[MACHINE.name] = f"an in-place update may still be running: {error}"
-    return list(brake.failures.values())
 
 
 def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:

@@ -1,4 +1,8 @@
-"""Selection of the paused pools that the `release` command resumes, and the warnings that it shows first."""
+"""Selection of the paused pools that the `release` command resumes, and the warnings that it shows first.
+
+The budget is `maxConcurrentUnavailable`, the number of machines that may be down at once. Cluster API rolls out each
+pool independently, so resuming several pools that the admission gate does not hold can exceed it.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -50,11 +54,11 @@ def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[P
     The result is empty unless together they would exceed `maxConcurrentUnavailable`.
     """
     snapshot = poll.snapshot
-    active = {*released_pools, *unpaused_rolling_pools(snapshot)}
+    resumed_or_running = {*released_pools, *unpaused_rolling_pools(snapshot)}
     rolling = []
     for pool in snapshot.pools:
         shares_the_budget = pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
-        if not shares_the_budget or pool not in active:
+        if not shares_the_budget or pool not in resumed_or_running:
             continue
         if is_rolling(snapshot, pool) and not is_pool_held(snapshot, pool):
             rolling.append(pool)
@@ -72,9 +76,11 @@ def _may_remove_without_permit(snapshot: Snapshot) -> bool:
 def release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
-    down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
-    if down and _may_remove_without_permit(snapshot):
-        yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
+    unready_names = [
+        machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)
+    ]
+    if unready_names and _may_remove_without_permit(snapshot):
+        yield f"Cluster API may remove another machine while these are not Ready: {', '.join(unready_names)}"
 
     if parallel_pools := find_parallel_pools(poll, released_pools):
         names = ", ".join(pool.name for pool in parallel_pools)

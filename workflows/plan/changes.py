@@ -2,6 +2,8 @@
 
 A tree is the set of manifests that GitOps applies at one commit. Each object of the later tree is paired with its
 earlier version. If a MachineDeployment has a new Kubernetes version, for example, its pair becomes a `PoolChange`.
+
+`pair.before` and `pair.after` each hold an applier, such as an Argo CD Application, and the manifest that it applies.
 """
 
 from collections.abc import Iterator
@@ -39,29 +41,29 @@ ANY_CLUSTER = ClusterKey(destination="", namespace="", cluster_name="")
 """Stands for every cluster, if a change belongs to no particular one."""
 
 
-def find_replaced_pools(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolChange]]:
-    """Return the pools whose machines the change from `before` to `after` would replace, grouped by cluster.
+def find_replaced_pools(new_tree: Tree, old_tree: Tree) -> dict[ClusterKey, list[PoolChange]]:
+    """Return the pools whose machines the change from `old_tree` to `new_tree` would replace, grouped by cluster.
 
     Raises Malformed.
     """
     by_cluster: dict[ClusterKey, list[PoolChange]] = {}
-    for pair in changes.pair_with_base_objects(after, before):
-        for change in _changes_of(after, before, pair):
-            by_cluster.setdefault(cluster_key_of(after, pair.after), []).append(change)
+    for pair in changes.pair_with_base_objects(new_tree, old_tree):
+        for change in _changes_of(new_tree, old_tree, pair):
+            by_cluster.setdefault(cluster_key_of(new_tree, pair.after), []).append(change)
     return by_cluster
 
 
-def _changes_of(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[PoolChange]:
+def _changes_of(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[PoolChange]:
     """Yield the rollouts that one edited object causes: a pool's own, or those of a Cluster's topology."""
-    _, new = pair.after
-    _, old = pair.before
+    new_applier, new = pair.after
+    old_applier, old = pair.before
     if new.is_scaled_to_zero or old.is_scaled_to_zero:
-        return
+        return  # machines are only created or deleted, and none is replaced
 
     if new.is_pool:
-        reasons = tuple(dict.fromkeys(_replacement_reasons(after, before, pair)))
+        reasons = tuple(dict.fromkeys(_replacement_reasons(new_tree, old_tree, pair)))
         if reasons:
-            cluster_key = cluster_key_of(after, pair.after)
+            cluster_key = cluster_key_of(new_tree, pair.after)
             yield PoolChange(
                 cluster_name=cluster_key.cluster_name,
                 namespace=cluster_key.namespace,
@@ -70,8 +72,8 @@ def _changes_of(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[PoolC
                 reasons=reasons,
             )
     elif new.is_kind(CLUSTER):
-        new_cluster = TopologyCluster(after, *pair.after)
-        old_cluster = TopologyCluster(before, *pair.before)
+        new_cluster = TopologyCluster(new_tree, new_applier, new)
+        old_cluster = TopologyCluster(old_tree, old_applier, old)
         yield from find_topology_changes(new_cluster, old_cluster)
 
 
@@ -96,21 +98,21 @@ def _as_pool(manifest: Object) -> Pool:
     )
 
 
-def _replacement_reasons(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[str]:
+def _replacement_reasons(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[str]:
     """Yield each change that replaces the pool's machines, including the fields in which a renamed template differs."""
     for consequence in pair.consequences:
         if consequence.effect is Effect.REPLACES:
             yield consequence.description
-    for new, old in find_renamed_templates(after, before, pair):
+    for new, old in find_renamed_templates(new_tree, old_tree, pair):
         for path in immutable_templates.find_template_edits(new, old):
             yield f"{new.kind} {short_field_name(path)}"
 
 
-def find_renamed_templates(after: Tree, before: Tree, pair: ObjectChange) -> Iterator[tuple[Object, Object]]:
+def find_renamed_templates(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[tuple[Object, Object]]:
     """Yield each template that a pool now references under a new name, with the old template."""
-    old_targets = resolve_references(before, *pair.before)
+    old_targets = resolve_references(old_tree, *pair.before)
     old_by_kind = {old.kind: old for _, old in old_targets if not old.is_kind(CLUSTER)}
-    for _, new in resolve_references(after, *pair.after):
+    for _, new in resolve_references(new_tree, *pair.after):
         old = old_by_kind.get(new.kind)
         if old is not None and new.name != old.name:
             yield new, old

@@ -38,14 +38,17 @@ def split_exempt_changes(
 
 
 def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot: Snapshot) -> RunPreview:
-    """Add the notices and the unevaluated changes of the git range to the preview."""
+    """Add the notices and the unevaluated changes of the git range to the preview.
+
+    A gap is a pool that the admission gate does not hold. It breaks the gate if the config says that the pool is held.
+    """
     unevaluated = (*preview.unevaluated_changes, *_unevaluated_changes(analysis, snapshot))
     gaps = select_for_cluster(analysis.gate_gaps_by_cluster, snapshot.cluster)
     return replace(
         preview,
         revision_range=analysis.revision_range,
         git_notices=_git_notices(analysis, snapshot),
-        other_cluster_pool_names=tuple(_pools_of_other_clusters(analysis, snapshot)),
+        other_cluster_pool_names=tuple(_pools_outside_cluster(analysis, snapshot)),
         unevaluated_changes=tuple(dict.fromkeys(unevaluated)),
         breaks_gate=any(gap.contradicts_config for gap in gaps),
     )
@@ -55,8 +58,8 @@ def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
     from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
 
-    removals = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
-    return protection.with_live_protection_notices(snapshot, removals, analysis.notices)
+    reductions = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
+    return protection.with_live_protection_notices(snapshot, reductions, analysis.notices)
 
 
 def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
@@ -84,11 +87,11 @@ def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: 
             yield from entries
 
 
-def _pools_of_other_clusters(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
+def _pools_outside_cluster(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
     """Yield the pools that the commits change, but that this Cluster does not have."""
     live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
-    candidates = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
-    previewed = [change for change in candidates if (change.pool.kind, change.pool.name) in live_pools]
+    cluster_changes = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
+    previewed = [change for change in cluster_changes if (change.pool.kind, change.pool.name) in live_pools]
     for cluster_key, changes in analysis.rollouts_by_cluster.items():
         for change in changes:
             if change not in previewed:

@@ -1,4 +1,10 @@
-"""The `capi-rollout plan` command: it previews a rollout, prints the result and sets the exit code."""
+"""The `capi-rollout plan` command: it previews a rollout, prints the result and sets the exit code.
+
+Without `--git` it previews the live cluster. With `--git` it compares commits offline, or, given a context or a
+kubeconfig, previews the live cluster as if those commits were applied.
+
+The CLI imports every command at startup, so the modules that are slow to load are imported inside the functions.
+"""
 
 from dataclasses import replace
 from enum import StrEnum
@@ -95,8 +101,8 @@ def plan(  # noqa: PLR0913
         print_warnings(unused_flag_warnings("with --git, unless you pass --context or --kubeconfig", **flags))
         document: Plan | Commits = of_files(analysis)
     else:
-        preview, insights = _preview_cluster(which, analysis)
-        document = build_live_plan(preview, insights, analysis)
+        preview, notices = _preview_cluster(which, analysis)
+        document = build_live_plan(preview, notices, analysis)
 
     _print_plan(document, output, files=list_files)
     if analysis:
@@ -134,7 +140,7 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
 
 
 def _preview_cluster(
-    selection: ClusterOptions, analysis: "RangeAnalysis | None"
+    which: ClusterOptions, analysis: "RangeAnalysis | None"
 ) -> "tuple[RunPreview, tuple[Insight, ...]]":
     """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
     from guards.kube.lease.lock import UnreadableLease
@@ -144,13 +150,13 @@ def _preview_cluster(
     from workflows.plan.storage import in_place_update_notices, storage_entry_notices
     from workflows.plan.undrained import undrained_node_notices
 
-    target = selection.resolve_target()
+    target = which.resolve_target()
     print_warnings(target.flag_warnings)
 
     # Read every pool, even with --scope, because the workers depend on the state of the control plane.
     unscoped_parameters = target.parameters.model_copy(update={"scope": Scope.ALL})
     unscoped_target = replace(target, parameters=unscoped_parameters)
-    with selection.connect() as client:
+    with which.connect() as client:
         try:
             reader = create_reader(client, unscoped_target)
             preview = preview_run(
@@ -161,7 +167,7 @@ def _preview_cluster(
         expiry = read_certificate_expiry(client.connection.endpoint.cert_file)
         preview = replace(preview, credential_expires_at=expiry)
 
-        step_notices = (
+        hook_and_storage_notices = (
             *planned_hook_notices(target.parameters.hooks),
             *storage_entry_notices(target.parameters.storage),
         )
@@ -169,7 +175,7 @@ def _preview_cluster(
         in_place_notices = in_place_update_notices(client, encoded_storage)
         drain_notices = undrained_node_notices(client, preview)
         check_notices = health_check_notices(client, preview.situation, target.parameters)
-        return preview, (*check_notices, *drain_notices, *in_place_notices, *step_notices)
+        return preview, (*check_notices, *drain_notices, *in_place_notices, *hook_and_storage_notices)
 
 
 def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) -> None:
@@ -178,12 +184,9 @@ def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) 
     from workflows.status.show import show_lines
 
     if output is PlanFormat.TABLE:
-        return show_lines(partial(render_plan, document, files=files), create_console())
-    if output is PlanFormat.MARKDOWN:
-        return typer.echo("\n".join(render_markdown(document, files=files)))
-    return print_output(
-        document.model_dump(mode="json", by_alias=True),
-        OutputFormat(output.value),
-        table="",
-        name=format_replacement_order(document),
-    )
+        show_lines(partial(render_plan, document, files=files), create_console())
+    elif output is PlanFormat.MARKDOWN:
+        typer.echo("\n".join(render_markdown(document, files=files)))
+    else:
+        fields = document.model_dump(mode="json", by_alias=True)
+        print_output(fields, OutputFormat(output.value), table="", name=format_replacement_order(document))

@@ -17,31 +17,32 @@ from workflows.verify.shell import escape_non_utf8
 NO_DECISION = ""
 """The `decision` of a plan for which preflight was not run or does not apply."""
 NO_SENTENCE = ""
+"""The `sentence`, or status message, of such a plan."""
 
 
-def exit_code_for(insights: Iterable[Insight]) -> Exit:
-    return Exit.REFUSED if any(insight.level is Level.ERROR for insight in insights) else Exit.DONE
+def exit_code_for(notices: Iterable[Insight]) -> Exit:
+    return Exit.REFUSED if any(notice.level is Level.ERROR for notice in notices) else Exit.DONE
 
 
-def drop_submit_commands(insights: Iterable[Insight]) -> tuple[Insight, ...]:
+def drop_submit_commands(notices: Iterable[Insight]) -> tuple[Insight, ...]:
     """Remove the commands that start a run from a plan that is not feasible. An error keeps them as part of its fix."""
-    notices = []
-    for insight in insights:
-        if insight.level is not Level.ERROR:
-            commands = tuple(command for command in insight.commands if not command.startswith(f"{PROGRAM} submit "))
-            insight = insight.model_copy(update={"commands": commands})
-        notices.append(insight)
-    return tuple(notices)
+    return tuple(notice if notice.level is Level.ERROR else _without_submit(notice) for notice in notices)
+
+
+def _without_submit(notice: Insight) -> Insight:
+    commands = tuple(command for command in notice.commands if not command.startswith(f"{PROGRAM} submit "))
+    return notice.model_copy(update={"commands": commands})
 
 
 def changed_files(analysis: RangeAnalysis) -> tuple[ChangedFile, ...]:
     return tuple(
-        ChangedFile(path=escape_non_utf8(account.path), status=account.status, why=escape_non_utf8(account.reason))
-        for account in analysis.file_classifications
+        ChangedFile(path=escape_non_utf8(file.path), status=file.status, why=escape_non_utf8(file.reason))
+        for file in analysis.file_classifications
     )
 
 
 def describe_reduction(reduction: PoolReduction) -> PoolRemoval:
+    """Convert a scale-down or the deletion of a pool to its entry in the plan's output."""
     return PoolRemoval(
         kind=reduction.kind,
         name=reduction.name,
@@ -53,6 +54,7 @@ def describe_reduction(reduction: PoolReduction) -> PoolRemoval:
 
 
 def pool_from_git(change: PoolChange, *, exempt: bool) -> PoolPlan:
+    """Return the plan of a pool that is known only from git, and therefore lists no machines."""
     pool = change.pool
     return PoolPlan(
         kind=pool.kind,

@@ -1,6 +1,7 @@
 """Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout.
 
-A gap is a pool that its cluster's gate does not hold. A `ClusterKey` identifies a Cluster in the repository.
+A gap is a pool that its cluster's gate does not hold. It contradicts the config if the pool is meant to be held.
+A tree is the repository at one commit, and a `ClusterKey` identifies a Cluster in the repository.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -45,16 +46,18 @@ def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> di
     return gaps
 
 
-def late_gate_notices(after: list[GateGap], before: list[GateGap], changes: Iterable[PoolChange]) -> Iterator[Insight]:
+def late_gate_notices(
+    gaps_after: list[GateGap], gaps_before: list[GateGap], changes: Iterable[PoolChange]
+) -> Iterator[Insight]:
     """Report a pool that the range both changes and brings under a gate that is installed already.
 
-    GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits. `after` and
-    `before` are the cluster's gaps at the two ends of the range.
+    GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits.
     """
-    changed_and_gated = {(change.pool.kind, change.pool.name) for change in changes}
-    changed_and_gated -= {(gap.pool.kind, gap.pool.name) for gap in after}
-    for gap in before:
-        if (gap.pool.kind, gap.pool.name) in changed_and_gated:
+    changed_pools = {(change.pool.kind, change.pool.name) for change in changes}
+    still_ungated_pools = {(gap.pool.kind, gap.pool.name) for gap in gaps_after}
+    for gap in gaps_before:
+        pool_key = (gap.pool.kind, gap.pool.name)
+        if pool_key in changed_pools and pool_key not in still_ungated_pools:
             impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
             level = Level.ERROR if gap.contradicts_config else Level.WARNING
             yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)

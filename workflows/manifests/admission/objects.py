@@ -1,5 +1,8 @@
 """Generate the admission gate's objects (CRD, RolloutPermits, policies and bindings), in installation order.
 
+Each namespace gets one gate policy, which rejects the removal of a machine without a permit. Each cluster gets a
+RolloutPermit and a binding to that policy. `protect` adds further policies against deletions and large scale-downs.
+
 Argo CD applies the bindings last and prunes them first, because a binding without its RolloutPermit rejects every
 update of the cluster's Machines and MachineSets. The gate's sync waves all come before those of a cluster's own
 manifests (-2 to 0).
@@ -42,14 +45,14 @@ def build_gate_files(site: Site) -> dict[str, list[Manifest]]:
         return {}
 
     gated_namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
-    policies = [_gate_policy(site, namespace) for namespace in gated_namespaces]
-    policies += map(_gate_binding, site.enforced)
+    policies_and_bindings = [_gate_policy(site, namespace) for namespace in gated_namespaces]
+    policies_and_bindings += map(_gate_binding, site.enforced)
     for namespace in gated_namespaces:
-        policies += build_protection_objects(site, namespace)
+        policies_and_bindings += build_protection_objects(site, namespace)
     return {
         CRD_FILE: [build_crd()],
         PERMITS_FILE: [build_rollout_permit(site, cluster) for cluster in site.enforced],
-        POLICY_FILE: policies,
+        POLICY_FILE: policies_and_bindings,
     }
 
 
@@ -90,35 +93,37 @@ def _holds_scale_downs(site: Site, namespace: str) -> bool:
 
 def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
     """Return the admission policies and bindings for a namespace's clusters with `protect`."""
-    clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.protects(cluster)]
-    if not clusters:
+    protected_names = [cluster.name for cluster in site.clusters_in(namespace) if site.protects(cluster)]
+    if not protected_names:
         return []
 
     run_namespace = site.argo.namespace
     holds_scale_downs = _holds_scale_downs(site, namespace)
     pool_policy = protection.policy_spec(
-        run_namespace, namespace, clusters, site.cluster_api_user, holds_scale_downs=holds_scale_downs
+        run_namespace, namespace, protected_names, site.cluster_api_user, holds_scale_downs=holds_scale_downs
     )
-    policies = {protection.policy_name(namespace): pool_policy}
-    bindings = {}
-    for name in clusters:
-        bindings[protection.binding_name(namespace, name)] = protection.binding_spec(namespace, name)
+    policy_specs = {protection.policy_name(namespace): pool_policy}
+    binding_specs = {}
+    for name in protected_names:
+        binding_specs[protection.binding_name(namespace, name)] = protection.binding_spec(namespace, name)
 
     scale_name = protection.scale_policy_name(namespace)
-    policies[scale_name] = protection.scale_policy_spec(run_namespace, namespace, holds_scale_downs=holds_scale_downs)
-    bindings[scale_name] = protection.scale_binding_spec(namespace)
+    policy_specs[scale_name] = protection.scale_policy_spec(
+        run_namespace, namespace, holds_scale_downs=holds_scale_downs
+    )
+    binding_specs[scale_name] = protection.scale_binding_spec(namespace)
 
     # `protect: strict` also rejects the deletion of a Cluster or of its Namespace.
-    strict_clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
-    if strict_clusters:
-        policies[deletion.policy_name(namespace)] = deletion.policy_spec(namespace, strict_clusters)
-        bindings[deletion.policy_name(namespace)] = deletion.binding_spec(namespace)
-    if strict_clusters and namespace not in namespaces.UNDELETABLE_NAMESPACES:
-        policies[namespaces.policy_name(namespace)] = namespaces.policy_spec(namespace)
-        bindings[namespaces.policy_name(namespace)] = namespaces.binding_spec(namespace)
+    strict_names = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
+    if strict_names:
+        policy_specs[deletion.policy_name(namespace)] = deletion.policy_spec(namespace, strict_names)
+        binding_specs[deletion.policy_name(namespace)] = deletion.binding_spec(namespace)
+    if strict_names and namespace not in namespaces.UNDELETABLE_NAMESPACES:
+        policy_specs[namespaces.policy_name(namespace)] = namespaces.policy_spec(namespace)
+        binding_specs[namespaces.policy_name(namespace)] = namespaces.binding_spec(namespace)
 
-    manifests = [_policy_manifest(name, spec) for name, spec in policies.items()]
-    manifests += [_binding_manifest(name, spec) for name, spec in bindings.items()]
+    manifests = [_policy_manifest(name, spec) for name, spec in policy_specs.items()]
+    manifests += [_binding_manifest(name, spec) for name, spec in binding_specs.items()]
     return manifests
 
 
