@@ -57,7 +57,7 @@ import signal, guards.__main__ as program
 program.SHUTDOWN_TIMEOUT = 0.1
 journal = program._journal()
 journal._lock.acquire()  # as the step does that prints into a pipe which nobody reads
-program._report_signal(journal, signal.SIGTERM)
+program._begin_shutdown(journal, signal.SIGTERM)
 """
 
 
