@@ -41,6 +41,7 @@ class PermitRenewal:
     is_expiry_enforced: bool = False
     """Whether the admission policy was last seen to enforce expiries. If not, permits are written without one."""
     _earliest_expiry: datetime | None = None
+    """When the first usable permit expires, or None if there is nothing to renew."""
     _has_requested_relist: bool = False
     """Whether `kinds_to_relist` has asked the current poll for the fresh lists that a renewal needs."""
 
@@ -49,8 +50,8 @@ class PermitRenewal:
         return self.clock.now() + self.clock.server_ahead()
 
     def track(self, poll: Poll, permits: Iterable[Permit]) -> None:
-        """Note the permits that the RolloutPermit now has."""
-        self._earliest_expiry = min(_expiries_of_usable(poll, permits), default=None)
+        """Remember when the first of the stored `permits` expires, which decides when the next renewal is due."""
+        self._earliest_expiry = min(_usable_permit_expiries(poll, permits), default=None)
 
     def max_poll_delay(self) -> timedelta:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
@@ -105,7 +106,7 @@ class PermitRenewal:
         return gate.current_sets_expire_at > needed_until
 
     def current_sets_expiry(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
-        """Return the expiry of `currentSets`.
+        """Return the expiry of the tie in `currentSets`, or None if the admission policy ignores expiries.
 
         The tie outlasts each permit by `WRITE_GRACE`, because a renewal that was admitted in time can take effect that
         late.
@@ -129,7 +130,8 @@ def _capped_tie_expiry(poll: Poll) -> datetime:
     return cap if stored_expiry is None else min(stored_expiry, cap)
 
 
-def _expiries_of_usable(poll: Poll, permits: Iterable[Permit]) -> Iterator[datetime]:
+def _usable_permit_expiries(poll: Poll, permits: Iterable[Permit]) -> Iterator[datetime]:
+    """Yield the expiry of each permit that Cluster API can still use. No other permit needs renewing."""
     for permit in permits:
         if permit.revoked_at is not None or not find_pool_able_to_use(permit, poll.snapshot):
             continue

@@ -63,7 +63,7 @@ def _wait_for_next_round(
     for observation in observations:
         for round_ in observation.rounds:
             if round_.number > last_number and not _ended_before_removal(round_, observation):
-                _write_outputs(round_, journal, parameters)
+                _write_round_outputs(round_, journal, parameters)
                 return Result(Exit.DONE, f"{round_.machine_name} is next")
         if observation.has_step_ended:
             break
@@ -75,22 +75,22 @@ def _wait_for_next_round(
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 
 
-def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
+def _write_round_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
     """Write the output parameters from which Argo starts the round."""
-    values = {
+    round_details = {
         MACHINE_TEMPLATE: display_name(round_.machine_name),
         NUMBER_INPUT: str(round_.number),
         POOL_INPUT: round_.pool_key,
         STAGES_INPUT: " ".join(round_.optional_stages),
-        **_call_outputs(round_),
+        **_hook_call_outputs(round_),
     }
     if parameters.chained:
-        fields = [values.get(name, "") for name in ROUND_FIELDS]
+        fields = [round_details.get(name, "") for name in ROUND_FIELDS]
         journal.write_outputs({ROUND: ROUND_SEPARATOR.join(fields)})
     else:  # the template of an earlier release has a loop, and this output adds an iteration to it
         journal.write_outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
-    if not parameters.stage:
-        journal.write_outputs(values)
+    if not parameters.stage:  # a pod that only waited for the round also outputs each detail separately
+        journal.write_outputs(round_details)
 
 
 def _ended_before_removal(round_: Round, observation: RoundsObservation) -> bool:
@@ -106,15 +106,15 @@ def _follow_round(
     for observation in observations:
         round_ = observation.find_round(parameters.round)
         if round_ is None:
-            if observation.rounds:
+            if observation.rounds:  # the Lease lists rounds, but no longer this one
                 return _not_complete("the step has started again")
         elif round_.abandoned_reason:
             return _not_complete(round_.abandoned_reason)
         elif round_.is_finished and parameters.chained:
             # This observation may already show the next round.
-            return _hand_over(round_, chain([observation], observations), clock, journal, parameters)
-        elif _has_left_stage(round_, parameters):
-            journal.write_outputs(_call_outputs(round_))
+            return _wait_after_completed_round(round_, chain([observation], observations), clock, journal, parameters)
+        elif _must_pod_end(round_, parameters):
+            journal.write_outputs(_hook_call_outputs(round_))
             return Result(Exit.DONE, f"{round_.machine_name}: {parameters.stage} has ended")
 
         if observation.has_step_ended:
@@ -128,7 +128,7 @@ def _not_complete(reason: str) -> Result:
     return Result(Exit.REFUSED, f"not complete: {reason}")
 
 
-def _hand_over(
+def _wait_after_completed_round(
     completed: Round,
     observations: Iterator[RoundsObservation],
     clock: Clock,
@@ -141,7 +141,7 @@ def _hand_over(
     return Result(Exit.DONE, f"{completed.machine_name}: complete; {next_result.sentence}")
 
 
-def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
+def _must_pod_end(round_: Round, parameters: RoundParameters) -> bool:
     """Return whether the round has moved to a stage for which this pod must end.
 
     A chained pod ends early only so that Argo can start hooks. Any other pod ends whenever its stage has passed.
@@ -152,6 +152,6 @@ def _has_left_stage(round_: Round, parameters: RoundParameters) -> bool:
     return round_.stage.rank > pod_stage.rank
 
 
-def _call_outputs(round_: Round) -> dict[str, str]:
+def _hook_call_outputs(round_: Round) -> dict[str, str]:
     """Return the encoded hook arguments of each phase of the round, by the name of their output parameter."""
     return {phase.template: call for phase, call in round_.hook_calls.items()}

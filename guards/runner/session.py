@@ -6,6 +6,10 @@ every poll, and ends with `finish` or `suspend`.
 
 A session never gives up the Lease, because the run's next step needs it. The Workflow's exit handler does that, with
 `release_lease`.
+
+The `RunState` is what one run remembers between polls. The `LeaseState` contains it, along with the history that later
+runs inherit. That history names the machines that may hold the *last copy* of replicated data, because they were down
+while another machine was down or wiped.
 """
 
 from dataclasses import replace
@@ -57,7 +61,7 @@ class LeaseSession:
         self.scope = step
         self.workflow_state = WorkflowState()
         self._renewal_tried_at: datetime | None = None
-        self._stored_state: RunState | None = None
+        self._stored_run_state: RunState | None = None
         self._absences = MachineAbsences()
         self._last_problem = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
@@ -72,8 +76,10 @@ class LeaseSession:
 
     def remediation_summary(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        records = self.lock.lease_state.remediations
-        actions = [str(record) for record in records if record.run_uid == self.parameters.workflow_uid]
+        remediations = self.lock.lease_state.remediations
+        actions = [
+            str(remediation) for remediation in remediations if remediation.run_uid == self.parameters.workflow_uid
+        ]
         return f"this run did: {', '.join(actions)}" if actions else ""
 
     def inherit_lease_state(self, stored: LeaseState) -> None:
@@ -89,7 +95,7 @@ class LeaseSession:
 
         API errors propagate, because a step that continued without the Lease would overwrite the state stored in it.
         """
-        self._after_acquire(self.lock.acquire(first_pod=False))
+        self._record_acquire_result(self.lock.acquire(first_pod=False))
 
     def begin(self, first_snapshot: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
@@ -97,15 +103,15 @@ class LeaseSession:
 
     def with_inherited_copies(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
-        inherited = self._inherited_last_copies
+        inherited_names = self._inherited_last_copies
         self._inherited_last_copies = frozenset()
-        if not inherited:
+        if not inherited_names:
             return run_state
-        return replace(run_state, last_copy_names=run_state.last_copy_names | inherited)
+        return replace(run_state, last_copy_names=run_state.last_copy_names | inherited_names)
 
     def _initial_state(self, first_snapshot: Snapshot) -> RunState:
         """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one."""
-        self._acquire()
+        self._try_acquire()
         lease_state = self.lock.lease_state
         new_state = RunState(started_at=first_snapshot.taken_at)
         if not self.lock.is_held:
@@ -141,21 +147,21 @@ class LeaseSession:
         is_renewal_due = self._renewal_tried_at is None or now - self._renewal_tried_at >= RENEW_INTERVAL
         if is_renewal_due:
             self._renewal_tried_at = now
-            self._acquire()
+            self._try_acquire()
         if self.lock.is_held and (is_renewal_due or self._has_unsaved_changes(poll)):
             self.store(self.build_lease_state(poll))
 
     def _has_unsaved_changes(self, poll: Poll) -> bool:
-        if self._stored_state is None:
+        if self._stored_run_state is None:
             return True
-        return not is_same_state(extract_persisted_state(poll.run_state), self._stored_state)
+        return not is_same_state(extract_persisted_state(poll.run_state), self._stored_run_state)
 
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
 
         Return a note for the status message if that failed, otherwise an empty string.
         """
-        self._acquire()
+        self._try_acquire()
         final_state = replace(self.build_lease_state(poll), last_run=self._last_run(poll, result))
         return self._store_with_retries(final_state)
 
@@ -186,7 +192,7 @@ class LeaseSession:
         except (KubeError, LeaseLost) as error:
             self._note_problem(f"{error}; remediation is suspended until it is acquired")
             return False
-        self._stored_state = lease_state.run_state
+        self._stored_run_state = lease_state.run_state
         if not fits_in_lease(lease_state):
             self._note_problem(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
@@ -207,12 +213,13 @@ class LeaseSession:
         )
 
     def _last_run(self, poll: Poll, result: Result | None) -> LastRun:
+        """Return this run's summary for the next run to read. `result` is None while the step is still running."""
         last_run = build_last_run(self.parameters, poll, result, self.lock.lease_state.last_run, self._clock.now())
         if result and ends_run(result, poll, self.scope):
             return with_run_result(last_run, result)
         return last_run
 
-    def _acquire(self) -> None:
+    def _try_acquire(self) -> None:
         """Try to acquire the Lease, unless it is held or lost for good. A failure is only logged."""
         if self.lock.is_held or self.lock.lost_reason:
             return
@@ -222,12 +229,13 @@ class LeaseSession:
             # Only a run's first pod may start afresh. If a later pod finds the Lease deleted or taken over, it cannot
             # know what has happened meanwhile.
             pod_count = count_attempts(workflow, [str(scope) for scope in SCOPES])
-            reason = self.lock.acquire(first_pod=pod_count <= 1)
+            problem = self.lock.acquire(first_pod=pod_count <= 1)
         except KubeError as error:
-            reason = str(error)
-        self._after_acquire(reason)
+            problem = str(error)
+        self._record_acquire_result(problem)
 
-    def _after_acquire(self, problem: str | None) -> None:
+    def _record_acquire_result(self, problem: str | None) -> None:
+        """Log why the Lease was not acquired or, if it was, inherit the last copies that it lists."""
         if problem:
             self._note_problem(f"{problem}; remediation is suspended until it is acquired")
         else:
@@ -237,11 +245,11 @@ class LeaseSession:
         parameters = self.parameters
         return self._cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
-    def _note_problem(self, reason: str) -> None:
-        """Keep the reason for `not_held_reason`, and log it unless it repeats the last one."""
-        if reason != self._last_problem:
-            self._last_problem = reason
-            self._journal.log_line(self._clock.now(), f"the Lease: {reason}")
+    def _note_problem(self, problem: str) -> None:
+        """Keep the problem for `not_held_reason`, and log it unless it repeats the last one."""
+        if problem != self._last_problem:
+            self._last_problem = problem
+            self._journal.log_line(self._clock.now(), f"the Lease: {problem}")
 
 
 class NoOpLeaseSession:

@@ -8,7 +8,7 @@ the parser.
 
 The parser turns `a: [1]` into the events mapping start, scalar, sequence start, scalar, sequence end and mapping end.
 `parse_documents` hands this stream to one `_DocumentBuilder` per document. Its methods call each other recursively, and
-each consumes exactly the events of its own node. `yaml_scalars` decides which type an unquoted value has.
+each consumes exactly the events of its own node. `build_scalar` decides which type an unquoted value has.
 """
 
 from collections.abc import Iterator
@@ -48,9 +48,9 @@ def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuo
         events = yaml.parse(text, Loader=_LOADER)
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
-                document = _DocumentBuilder(events, path, line_offset, budget.remaining)
-                node = document.root()
-                budget.remaining -= document.size
+                builder = _DocumentBuilder(events, path, line_offset, budget.remaining)
+                node = builder.root()
+                budget.remaining -= builder.size
                 if node.value is not None:
                     yield node
     except yaml.MarkedYAMLError as error:
@@ -118,20 +118,20 @@ class _DocumentBuilder:
         """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
             raise syntax_error(event, "undefined alias")
-        anchored = self._anchors[event.anchor]
-        if anchored is None:
+        anchor = self._anchors[event.anchor]
+        if anchor is None:
             raise syntax_error(event, "an alias that contains itself")
 
-        node, size = anchored
+        node, size = anchor
         self._aliased_values += size
         if self._aliased_values > MAX_ALIASED_VALUES:
             raise syntax_error(event, f"aliases that stand for more than {MAX_ALIASED_VALUES:,} values")
         self._count_values(size)
         return node
 
-    def _count_values(self, values: int) -> None:
+    def _count_values(self, count: int) -> None:
         """Add to the number of values in the document, and raise if the limit is exceeded."""
-        self.size += values
+        self.size += count
         if self.size > self._max_size:
             raise YamlLimitExceeded(f"{MAX_YAML_VALUES:,} values")
 
@@ -144,19 +144,19 @@ class _DocumentBuilder:
     def _build_mapping(self) -> dict[str, YamlNode]:
         """Consume the events of a mapping and return its entries, including those merged in with `<<`."""
         entries: dict[str, YamlNode] = {}
-        merged: list[YamlNode] = []
-        while not isinstance(key := next(self._events), yaml.MappingEndEvent):
-            name = self._read_key(key)
-            value = self._build_node(next(self._events), key.start_mark.line)
-            if name == "<<" and isinstance(key, yaml.ScalarEvent) and is_plain(key):
-                merged += _mappings_to_merge(key, value)
+        merged_mappings: list[YamlNode] = []
+        while not isinstance(key_event := next(self._events), yaml.MappingEndEvent):
+            name = self._read_key(key_event)
+            value = self._build_node(next(self._events), key_event.start_mark.line)
+            if name == "<<" and isinstance(key_event, yaml.ScalarEvent) and is_plain(key_event):
+                merged_mappings += _mappings_to_merge(key_event, value)
             elif name in entries:  # libraries silently keep the last one, but a human may read the first
-                raise syntax_error(key, f"key {name!r} is given twice")
+                raise syntax_error(key_event, f"key {name!r} is given twice")
             else:
                 entries[name] = value
 
-        for defaults in merged:
-            entries = defaults.value | entries
+        for defaults in merged_mappings:
+            entries = defaults.value | entries  # explicit keys and earlier merges take precedence
         return entries
 
     def _read_key(self, event: Any) -> str:
@@ -173,9 +173,9 @@ class _DocumentBuilder:
         return str(event.value)
 
 
-def _mappings_to_merge(key: Any, value: YamlNode) -> list[YamlNode]:
+def _mappings_to_merge(key_event: Any, value: YamlNode) -> list[YamlNode]:
     """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
     nodes = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(node.value, dict) for node in nodes):
-        raise syntax_error(key, "`<<` of something that is not a mapping")
+        raise syntax_error(key_event, "`<<` of something that is not a mapping")
     return nodes

@@ -2,6 +2,8 @@
 
 Before a simulated controller removes a machine, it calls one of the `admits_` methods, where a real one would send a
 request. The write is admitted if a permit or an operator's override covers it, or if its pool is exempt.
+`Grants` holds the permits and overrides that apply. Policy decisions pass through `_apply_binding`, because a missing
+binding or RolloutPermit takes precedence over them.
 """
 
 from collections.abc import Callable
@@ -89,11 +91,14 @@ class Admission:
         return self._admits_removal(machine, self._unexpired_grants())
 
     def admits_delete(self, machine: MachineRecord) -> bool:
-        """Return whether the admission policy lets the control-plane provider delete this Machine."""
+        """Return whether the admission policy lets the control-plane provider delete this Machine.
+
+        A permit is needed only if the Machine has the provider's pre-terminate hook and is not being remediated.
+        """
         if not self.gates_delete:
             return True
         has_hook = self.pre_terminate_hook in machine.annotations
-        if has_hook and not _is_remediated(machine):
+        if has_hook and not _is_marked_for_remediation(machine):
             return self._admits_removal(machine, self._grants_for_delete())
         return self._apply_binding(is_valid=True)
 
@@ -118,7 +123,7 @@ class Admission:
         return self._apply_binding(self._is_ungated(machine_set.owner, grants))
 
     def _needs_permit_to_scale(self, machine_set: MachineSetRecord, replicas: int) -> bool:
-        """Return whether this is a step of a rollout, or a scale-down that removes machines of a held pool."""
+        """Return whether this is a step of a rollout, or a scale-down that removes machines of a pool in `held`."""
         if machine_set.deleted is not None or replicas >= machine_set.replicas:
             return False
 
@@ -134,8 +139,10 @@ class Admission:
     def admits_switch_to(self, pool: PoolRecord, machine_set: str) -> bool:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached_revision.status or {}
-        current = status.get("currentSets", {}).get(pool.name, machine_set)
-        if current == machine_set:
+        recorded_set_name = status.get("currentSets", {}).get(
+            pool.name, machine_set
+        )  # without an entry, any set will do
+        if recorded_set_name == machine_set:
             return self._apply_binding(is_valid=True)
         may_switch = self._is_ungated(pool, self._unexpired_grants()) or self._current_sets_expired(status)
         return self._apply_binding(may_switch)
@@ -232,6 +239,6 @@ class Admission:
         return answer
 
 
-def _is_remediated(machine: MachineRecord) -> bool:
+def _is_marked_for_remediation(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
     return machine.has_condition("HealthCheckSucceeded", "False") and machine.has_condition("OwnerRemediated", "False")

@@ -38,6 +38,7 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
     machines = world.machines(pool)
     add_pre_terminate_hooks(world, machines, ETCD_HOOK)
     handle_pre_terminate_hook(world, machines)
+    # Members are matched by hostname, so the provider waits until every Machine has a Node.
     if all(machine.has_node_ref for machine in machines):
         world.etcd.remove_unknown_members({machine.hostname for machine in machines})
 
@@ -68,9 +69,9 @@ def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecor
     if failure := _preflight_failure(world, machines):
         return f"{message}: {failure}"
 
-    created = create_machine(world, pool, pool.template, owner=pool)
-    add_pre_terminate_hooks(world, [created], ETCD_HOOK)
-    provision(world, created)
+    new_machine = create_machine(world, pool, pool.template, owner=pool)
+    add_pre_terminate_hooks(world, [new_machine], ETCD_HOOK)
+    provision(world, new_machine)
     return message
 
 
@@ -101,7 +102,7 @@ def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], out
     without waiting, as long as etcd is healthy.
     """
     if any(UPDATE_IN_PROGRESS in machine.annotations for machine in outdated):
-        return True
+        return True  # wait for the update that is in progress
 
     eligible = []
     for machine in outdated:
@@ -121,15 +122,15 @@ def _try_update_in_place(world: ClusterState, machines: list[MachineRecord], out
 
 
 def _preflight_failure(world: ClusterState, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
-    """Return why the provider's preflight checks fail, or "" if they pass."""
-    if deleting := sorted(machine.name for machine in machines if machine.deleted):
-        return f"waiting for machines to be deleted: {', '.join(deleting)}"
+    """Return why the provider's preflight checks fail, or "" if they pass. The `leaving` Machine needs no Node."""
+    if deleting_names := sorted(machine.name for machine in machines if machine.deleted):
+        return f"waiting for machines to be deleted: {', '.join(deleting_names)}"
 
     failures = []
     for machine in machines:
         if machine is not leaving and not machine.has_node_ref:
             failures.append(f'machine "{machine.name}" does not have a corresponding Node yet')
     if not is_etcd_healthy(world, machines):
-        running = sum(member.is_up for member in world.etcd.voters)
-        failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running}")
+        running_count = sum(member.is_up for member in world.etcd.voters)
+        failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running_count}")
     return "; ".join(failures)

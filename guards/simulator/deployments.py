@@ -7,7 +7,8 @@ Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupda
 
 A MachineDeployment (`pool`) has one MachineSet for each template that it has had. The *current* set has its present
 template, and a rolling update moves the replicas of the old sets to it. If the gate (`world.admission`) rejects one of
-those writes, the controller backs off.
+those writes, the controller backs off: it tries again after a delay, or as soon as anything differs from
+`pool.watched_state`, which is what it saw at the rejected attempt.
 """
 
 import hashlib
@@ -42,10 +43,10 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
     if world.is_paused(pool):
         pool.watched_state = None  # so that resuming the pool ends its back-off
     else:
-        current = ensure_current_set(world, pool)
+        current_set = ensure_current_set(world, pool)
         # Unlike a paused Cluster or the pause annotation above, `spec.paused` stops only the rolling update.
-        if current and not pool.paused and pool.strategy == "RollingUpdate":
-            _rolling_update(world, pool, current)
+        if current_set and not pool.paused and pool.strategy == "RollingUpdate":
+            _rolling_update(world, pool, current_set)
     for machine_set in machine_sets_of(world, pool):
         if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
             reconcile_machine_set(world, machine_set)
@@ -64,41 +65,41 @@ def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecor
 
     None if the admission policy rejects that write, or the controller is still backing off.
     """
-    sets = machine_sets_of(world, pool)
-    current = next((machine_set for machine_set in sets if machine_set.template == pool.template), None)
-    latest = max(map(_revision, sets), default=0)
-    if current and _revision(current) == latest:
-        return current
+    machine_sets = machine_sets_of(world, pool)
+    current_set = next((machine_set for machine_set in machine_sets if machine_set.template == pool.template), None)
+    latest_revision = max(map(_revision, machine_sets), default=0)
+    if current_set and _revision(current_set) == latest_revision:
+        return current_set
 
-    watched = _watched_state(world, pool, sets)
+    watched = _watched_state(world, pool, machine_sets)
     if _is_backing_off(world, pool, watched):
         return None
     pool.watched_state = watched
 
-    if not world.admission.admits_switch_to(pool, _set_name(pool)):
+    if not world.admission.admits_switch_to(pool, _current_set_name(pool)):
         back_off(world, pool)
         return None
     pool.watched_state = None  # the admitted write ends the back-off
 
-    if current is None:
+    if current_set is None:
         return create_machine_set(world, pool, replicas=0)
-    current.annotations[REVISION_ANNOTATION] = str(latest + 1)
-    world.touch(current)
-    return current
+    current_set.annotations[REVISION_ANNOTATION] = str(latest_revision + 1)
+    world.touch(current_set)
+    return current_set
 
 
 def _revision(machine_set: MachineSetRecord) -> int:
     return int(machine_set.annotations[REVISION_ANNOTATION])
 
 
-def _set_name(pool: PoolRecord) -> str:
+def _current_set_name(pool: PoolRecord) -> str:
     template_hash = hashlib.sha256(repr(pool.template).encode()).hexdigest()
     return f"{pool.name}-{template_hash[:5]}"
 
 
 def create_machine_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
     """Create a MachineSet with the pool's current template and the next revision number."""
-    name = _set_name(pool)
+    name = _current_set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
     machine_set = MachineSetRecord(
         kind="MachineSet",
@@ -118,32 +119,32 @@ def create_machine_set(world: ClusterState, pool: PoolRecord, replicas: int) -> 
     return machine_set
 
 
-def _rolling_update(world: ClusterState, pool: PoolRecord, current: MachineSetRecord) -> None:
+def _rolling_update(world: ClusterState, pool: PoolRecord, current_set: MachineSetRecord) -> None:
     """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
     old_sets = machine_sets_of(world, pool)
-    old_sets.remove(current)
-    sets = [current, *old_sets]
-    watched = _watched_state(world, pool, sets)
+    old_sets.remove(current_set)
+    machine_sets = [current_set, *old_sets]
+    watched = _watched_state(world, pool, machine_sets)
     if _is_backing_off(world, pool, watched):
         return
     pool.watched_state = watched
 
     current_counts, *old_counts = watched.replica_counts
-    targets = planned_replicas(pool, new=current_counts, old=old_counts)
-    for machine_set, replicas in zip(sets, targets, strict=True):
-        is_annotated = machine_set.annotations.get(DESIRED_REPLICAS_ANNOTATION) == str(pool.replicas)
-        if replicas == machine_set.replicas and is_annotated:
+    target_replicas = planned_replicas(pool, new=current_counts, old=old_counts)
+    for machine_set, replicas in zip(machine_sets, target_replicas, strict=True):
+        is_annotation_current = machine_set.annotations.get(DESIRED_REPLICAS_ANNOTATION) == str(pool.replicas)
+        if replicas == machine_set.replicas and is_annotation_current:
             continue
-        ready = count_ready(machines_of(world, machine_set))
-        if not world.admission.admits_replicas(machine_set, replicas, ready):
+        ready_count = count_ready(machines_of(world, machine_set))
+        if not world.admission.admits_replicas(machine_set, replicas, ready_count):
             back_off(world, pool)
             return
         _set_replicas(world, machine_set, replicas)
     pool.failed_reconcile_count = 0
 
 
-def _watched_state(world: ClusterState, pool: PoolRecord, sets: list[MachineSetRecord]) -> _WatchedState:
-    counts = [replica_counts_of(world, machine_set) for machine_set in sets]
+def _watched_state(world: ClusterState, pool: PoolRecord, machine_sets: list[MachineSetRecord]) -> _WatchedState:
+    counts = [replica_counts_of(world, machine_set) for machine_set in machine_sets]
     return _WatchedState(pool.generation, dict(pool.annotations), counts)
 
 
@@ -166,14 +167,14 @@ def _set_replicas(world: ClusterState, machine_set: MachineSetRecord, replicas: 
 def _write_status(world: ClusterState, pool: PoolRecord) -> None:
     """Update the MachineDeployment's replica counters and its observedGeneration."""
     machines = []
-    updated = 0
+    updated_count = 0
     for machine_set in machine_sets_of(world, pool):
-        members = machines_of(world, machine_set)
-        machines += members
+        set_machines = machines_of(world, machine_set)
+        machines += set_machines
         if machine_set.template == pool.template:
-            updated += len(members)
+            updated_count += len(set_machines)
 
-    status = pool.status | replica_counters(machines) | {"updated": updated}
+    status = pool.status | replica_counters(machines) | {"updated": updated_count}
     # A failed reconcile leaves observedGeneration behind.
     observed_generation = pool.observed_generation if pool.failed_reconcile_count else pool.generation
     if status != pool.status or observed_generation != pool.observed_generation:

@@ -71,7 +71,7 @@ class Etcd:
         """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
         self._uid = uid
         self._now = now
-        self._taken_down: set[str] = set()
+        self._taken_down_uids: set[str] = set()
         self._members_added = 0
 
     def member_of(self, machine: MachineRecord) -> EtcdMember | None:
@@ -129,14 +129,14 @@ class Etcd:
             return True
         if not member.is_up:
             return False
-        return self._remove(member)
+        return self._try_remove_member(member)
 
     def remove(self, machine: MachineRecord) -> bool:
         """Remove the machine's etcd member through a peer, even if the member is down. Return whether it is gone."""
         member = self.member_of(machine)
         if member is None:
             return True
-        return self._remove(member)
+        return self._try_remove_member(member)
 
     def remove_unknown_members(self, names: Collection[str]) -> None:
         """Force-remove every started etcd member whose name is not in `names`.
@@ -147,9 +147,9 @@ class Etcd:
             return
         for member in list(self.members):
             if member.name and member.name not in names:
-                self._remove(member)
+                self._try_remove_member(member)
 
-    def _remove(self, member: EtcdMember) -> bool:
+    def _try_remove_member(self, member: EtcdMember) -> bool:
         """Remove the member unless etcd refuses, as it does if the remaining voters would lack a quorum."""
         if not self.has_quorum:
             return False
@@ -173,7 +173,7 @@ class Etcd:
                     at=self._now(),
                     voter_uids=_uids(voters),
                     running_uids=_uids(running),
-                    taken_down_uids=frozenset(self._taken_down),
+                    taken_down_uids=frozenset(self._taken_down_uids),
                 )
         elif not any(member.is_up and member.id == self.leader_id for member in voters):
             self.leader_id = next(member.id for member in voters if member.is_up)
@@ -182,11 +182,11 @@ class Etcd:
         """Record that an API client reboots or deletes a healthy voter, for `was_quorum_lost_by`."""
         member = self.member_of(machine)
         if member is not None and member.is_up and not member.is_learner:
-            self._taken_down.add(machine.uid)
+            self._taken_down_uids.add(machine.uid)
 
     def record_reboot_finished(self, machine: MachineRecord) -> None:
         """Record that the machine is back from its reboot."""
-        self._taken_down.discard(machine.uid)
+        self._taken_down_uids.discard(machine.uid)
 
     def was_quorum_lost_by(self, uids: Collection[str]) -> bool:
         """Return whether etcd lost its quorum only because requested reboots or deletes took healthy members down.

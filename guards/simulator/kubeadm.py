@@ -58,14 +58,14 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
     now = world.engine.elapsed_seconds
     watched = _watched_state(world, pool)
     if watched == pool.watched_state and now < pool.retry_at_second:
-        return
+        return  # still backing off, and nothing has changed
     if now < pool.rate_limited_until_second:
         world.requeue(pool, pool.rate_limited_until_second - now)
         return
     pool.watched_state = watched
 
     machines = world.machines(pool)
-    result = _reconcile(world, pool, machines)
+    result = _take_next_step(world, pool, machines)
     write_status(world, pool, machines, result.preflight_messages, failed=result.failed)
     _schedule_next_reconcile(world, pool, result)
 
@@ -97,7 +97,7 @@ def _watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
     }
 
 
-def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
+def _take_next_step(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
     """Take the next step of a rollout or of scaling (reconcile, rollingUpdate)."""
     add_pre_terminate_hooks(world, machines, KUBEADM_HOOK)
     inspect_machines(world, pool, machines)
@@ -121,19 +121,19 @@ def _reconcile(world: ClusterState, pool: PoolRecord, machines: list[MachineReco
 
 def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
     """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
-    if waits_for := _unhealthy_components(machines):
-        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=waits_for)
-    created = create_machine(world, pool, pool.template, owner=pool)
-    add_pre_terminate_hooks(world, [created], KUBEADM_HOOK)
-    provision(world, created)
+    if unhealthy := _unhealthy_components(machines):
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=unhealthy)
+    new_machine = create_machine(world, pool, pool.template, owner=pool)
+    add_pre_terminate_hooks(world, [new_machine], KUBEADM_HOOK)
+    provision(world, new_machine)
     return ReconcileResult()
 
 
 def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: MachineRecord) -> ReconcileResult:
     """Delete the victim, once all other machines are healthy (scaleDownControlPlane)."""
     other_machines = [machine for machine in machines if machine is not victim]
-    if waits_for := _unhealthy_components(other_machines):
-        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=waits_for)
+    if unhealthy := _unhealthy_components(other_machines):
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=unhealthy)
     if not world.admission.admits_delete(victim):
         return ReconcileResult(failed=True)
     delete_machine(world, victim)
@@ -142,12 +142,12 @@ def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: Mach
 
 def _unhealthy_components(machines: list[MachineRecord]) -> tuple[str, ...]:
     """Return what is not healthy on these machines. Unknown counts as unhealthy (checkHealthiness)."""
-    waits_for = []
+    unhealthy = []
     if not all(_has_healthy_pods(machine) for machine in machines):
-        waits_for.append("control plane components")
+        unhealthy.append("control plane components")
     if not all(machine.has_condition(ETCD_MEMBER_HEALTHY) for machine in machines):
-        waits_for.append("etcd cluster")
-    return tuple(waits_for)
+        unhealthy.append("etcd cluster")
+    return tuple(unhealthy)
 
 
 def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord]) -> ReconcileResult:
@@ -170,27 +170,27 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
     if other_machines and victim.has_node_ref:
         if not world.etcd.has_quorum:
             return ReconcileResult(failed=True)
-        if not _keeps_quorum(world, victim):
+        if not _expects_quorum_without(world, victim):
             return retry_later
         if not world.etcd.remove(victim):
             return ReconcileResult(failed=True)
 
     del victim.annotations[KUBEADM_HOOK]
     world.touch(victim)
-    return retry_later
+    return retry_later  # the Machine still has to finish deleting
 
 
-def _keeps_quorum(world: ClusterState, victim: MachineRecord) -> bool:
+def _expects_quorum_without(world: ClusterState, victim: MachineRecord) -> bool:
     """Return whether the controller expects etcd to keep its quorum without the victim (targetEtcdClusterHealthy).
 
     It goes by EtcdMemberHealthy, which stays True for a member that is down. Only etcd itself then refuses.
     """
-    staying = [member for member in world.etcd.members if member.machine is not victim]
-    if any(member.is_learner for member in staying):
+    remaining_members = [member for member in world.etcd.members if member.machine is not victim]
+    if any(member.is_learner for member in remaining_members):
         return False
-    machines = [member.machine for member in staying if world.exists(member.machine)]
+    machines = [member.machine for member in remaining_members if world.exists(member.machine)]
     unhealthy = [machine for machine in machines if not machine.has_condition(ETCD_MEMBER_HEALTHY)]
-    return len(staying) - len(unhealthy) >= quorum_size(len(staying))
+    return len(remaining_members) - len(unhealthy) >= quorum_size(len(remaining_members))
 
 
 def _has_healthy_pods(machine: MachineRecord) -> bool:

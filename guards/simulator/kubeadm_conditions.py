@@ -61,16 +61,17 @@ def _write_machine_conditions(world: ClusterState, machine: MachineRecord, value
         machine.conditions = conditions
         world.touch(machine)
         world.schedule_reconcile(machine.pool)
+        # `plan.notice` is the Machine controller's delay in reacting to a change.
         world.engine.after(machine.plan.notice, lambda: update_machine_status(world, machine))
 
 
-def _conditions_while_unreachable(world: ClusterState, types: tuple[str, ...]) -> dict[str, ConditionValue]:
+def _conditions_while_unreachable(world: ClusterState, condition_types: tuple[str, ...]) -> dict[str, ConditionValue]:
     """Return ConnectionDown for each of these condition types once the grace period is over, and nothing before."""
     lost_at = world.cluster.contact_lost_at
     if lost_at is None or not has_lost_contact(world):
         return {}
     condition = connection_down_conditions(lost_at).ready  # the same value as NodeReady
-    return dict.fromkeys(types, condition)
+    return dict.fromkeys(condition_types, condition)
 
 
 def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str, ConditionValue]:
@@ -83,21 +84,25 @@ def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str,
 
 def _members_without_machine(world: ClusterState, machines: list[MachineRecord]) -> list[str]:
     """Return an error line for each etcd member whose name is not the Node name of any Machine."""
-    nodes = {machine.node_seen for machine in machines}
-    names = [member.name for member in world.etcd.members if member.name not in nodes]
+    node_names = {machine.node_seen for machine in machines}
+    names = [member.name for member in world.etcd.members if member.name not in node_names]
     return [f"* Etcd member {name} does not have a corresponding Machine" for name in names]
 
 
-def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> ConditionValue:
-    """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP)."""
+def _summarize(machines: list[MachineRecord], condition_types: tuple[str, ...], errors: list[str]) -> ConditionValue:
+    """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP).
+
+    The summary is False if any condition is False or there are `errors`, which concern no single Machine. Otherwise it
+    is Unknown if any condition is. Machines with the same message share one entry.
+    """
     has_failure = bool(errors)
     names_by_message: dict[str, list[str]] = {}
     for machine in machines:
-        if any(machine.has_condition(type_, "False") for type_ in types):
+        if any(machine.has_condition(condition_type, "False") for condition_type in condition_types):
             has_failure = True
-        unmet = _unmet_condition_messages(machine, types)
-        if unmet:
-            message = "\n".join(f"  {line}" for line in component_lines(unmet))
+        unmet_messages = _unmet_condition_messages(machine, condition_types)
+        if unmet_messages:
+            message = "\n".join(f"  {line}" for line in component_lines(unmet_messages))
             names_by_message.setdefault(message, []).append(machine.name)
 
     lines = []
@@ -111,12 +116,12 @@ def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: li
     return ConditionValue("True", "Healthy")
 
 
-def _unmet_condition_messages(machine: MachineRecord, types: tuple[str, ...]) -> dict[str, str]:
+def _unmet_condition_messages(machine: MachineRecord, condition_types: tuple[str, ...]) -> dict[str, str]:
     """Return the message of each of these conditions that is False or Unknown, by type."""
     messages = {}
-    for type_ in types:
+    for condition_type in condition_types:
         # A machine that has no providerID yet does not make the summary Unknown.
-        is_unknown = machine.has_condition(type_, "Unknown") and machine.infrastructure_ready
-        if is_unknown or machine.has_condition(type_, "False"):
-            messages[type_] = machine.conditions[type_].message
+        is_unknown = machine.has_condition(condition_type, "Unknown") and machine.infrastructure_ready
+        if is_unknown or machine.has_condition(condition_type, "False"):
+            messages[condition_type] = machine.conditions[condition_type].message
     return messages

@@ -100,9 +100,11 @@ class Simulation(World):
     # Clock
 
     def server_ahead(self) -> timedelta:
+        """Return how far the API server's clock is ahead of the caller's."""
         return self.wall_clock_offset
 
     def boot(self) -> Boot | None:
+        """Return the boot ID and boot time of the pod's host, which started with the simulation."""
         return Boot(self.boot_id, self.now() - timedelta(seconds=self.engine.elapsed_seconds))
 
     def wait(self, seconds: float) -> frozenset[Kind]:

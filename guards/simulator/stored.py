@@ -38,6 +38,72 @@ class StoredObject(ObjectRecord):
     body: Object
 
 
+def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: Object) -> StoredObject:
+    """Store a new object and fill in its server-set fields. Raise Conflict if the name is taken."""
+    metadata = validate_object(kind, version, namespace, body)
+    if "resourceVersion" in metadata:
+        raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")
+    name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
+    if world.find(kind.name, name) is not None:
+        raise Conflict(f'{kind.plural} "{name}" already exists')
+
+    record = StoredObject(
+        kind=kind.name,
+        name=name,
+        uid=world.make_uid(kind.name, f"{name}/{world.latest_resource_version}"),  # a recreated object gets a new UID
+        created_at=world.wall_clock(),
+        namespace=namespace,
+        body={},
+    )
+    return store(world, record, body)
+
+
+def _generate_name(world: ClusterState, metadata: Object) -> str | None:
+    """Return `generateName` plus a suffix, or None if it is not set. Unlike a real suffix, this one is not random."""
+    prefix = metadata.get("generateName")
+    return f"{prefix}{world.latest_resource_version:05x}" if prefix else None
+
+
+def update(world: ClusterState, kind: Kind, version: str, record: StoredObject, body: Object) -> StoredObject:
+    """Replace the object. Raise Conflict if it has changed since the client read it."""
+    check_update(kind, version, record, body)
+    return store(world, record, body)
+
+
+def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -> None:
+    """Raise Invalid for a malformed update, and Conflict for a stale one."""
+    metadata = validate_object(kind, version, record.namespace, body)
+    sent_version = metadata.get("resourceVersion")
+    if not isinstance(sent_version, str) or not sent_version:
+        raise Invalid(
+            f"{kind} {record.name}: metadata.resourceVersion is {sent_version!r}: must be specified for an update"
+        )
+
+    sent_uid = metadata.get("uid", record.uid)
+    if sent_uid != record.uid:
+        raise Conflict(f"{kind} {record.name}: UID in precondition: {sent_uid}, UID in object meta: {record.uid}")
+    if sent_version != str(record.resource_version):
+        raise Conflict(
+            f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.resource_version})"
+        )
+
+
+def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
+    """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
+    metadata = body["metadata"]
+    content = copy_content(body)
+    labels = dict(metadata.get("labels", {}))
+    annotations = dict(metadata.get("annotations", {}))
+
+    has_changed = (content, labels, annotations) != (record.body, record.labels, record.annotations)
+    if has_changed or not world.exists(record):
+        record.body = content
+        record.labels = labels
+        record.annotations = annotations
+        world.add(record)
+    return record
+
+
 def validate_object(kind: Kind, version: str, namespace: str, body: Object) -> Object:
     """Validate an object as the API server does and return its metadata. Raise Invalid with the reason otherwise."""
     metadata = body.get("metadata")
@@ -106,69 +172,3 @@ def render_stored(record: StoredObject, api_version: str) -> Object:
     if record.annotations:
         metadata["annotations"] = dict(record.annotations)
     return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata} | deepcopy(record.body)
-
-
-def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: Object) -> StoredObject:
-    """Store a new object and fill in its server-set fields. Raise Conflict if the name is taken."""
-    metadata = validate_object(kind, version, namespace, body)
-    if "resourceVersion" in metadata:
-        raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")
-    name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
-    if world.find(kind.name, name) is not None:
-        raise Conflict(f'{kind.plural} "{name}" already exists')
-
-    record = StoredObject(
-        kind=kind.name,
-        name=name,
-        uid=world.make_uid(kind.name, f"{name}/{world.latest_resource_version}"),  # a recreated object gets a new UID
-        created_at=world.wall_clock(),
-        namespace=namespace,
-        body={},
-    )
-    return store(world, record, body)
-
-
-def _generate_name(world: ClusterState, metadata: Object) -> str | None:
-    """Return `generateName` plus a suffix, or None if it is not set. Unlike a real suffix, this one is not random."""
-    prefix = metadata.get("generateName")
-    return f"{prefix}{world.latest_resource_version:05x}" if prefix else None
-
-
-def update(world: ClusterState, kind: Kind, version: str, record: StoredObject, body: Object) -> StoredObject:
-    """Replace the object. Raise Conflict if it has changed since the client read it."""
-    check_update(kind, version, record, body)
-    return store(world, record, body)
-
-
-def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -> None:
-    """Raise Invalid for a malformed update, and Conflict for a stale one."""
-    metadata = validate_object(kind, version, record.namespace, body)
-    sent_version = metadata.get("resourceVersion")
-    if not isinstance(sent_version, str) or not sent_version:
-        raise Invalid(
-            f"{kind} {record.name}: metadata.resourceVersion is {sent_version!r}: must be specified for an update"
-        )
-
-    uid = metadata.get("uid", record.uid)
-    if uid != record.uid:
-        raise Conflict(f"{kind} {record.name}: UID in precondition: {uid}, UID in object meta: {record.uid}")
-    if sent_version != str(record.resource_version):
-        raise Conflict(
-            f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.resource_version})"
-        )
-
-
-def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
-    """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
-    metadata = body["metadata"]
-    content = copy_content(body)
-    labels = dict(metadata.get("labels", {}))
-    annotations = dict(metadata.get("annotations", {}))
-
-    has_changed = (content, labels, annotations) != (record.body, record.labels, record.annotations)
-    if has_changed or not world.exists(record):
-        record.body = content
-        record.labels = labels
-        record.annotations = annotations
-        world.add(record)
-    return record

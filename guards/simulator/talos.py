@@ -101,7 +101,7 @@ class SimulatedTalos:
         match machine.talos_api_faults.reboot_fault:
             case RebootFault.REFUSED:
                 raise RequestRejected(f"{address}: Reboot: PermissionDenied")
-            case RebootFault.LOST_BEFORE:
+            case RebootFault.LOST_BEFORE:  # the connection drops before the request arrives
                 raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
             case RebootFault.IGNORED:
                 return
@@ -110,7 +110,7 @@ class SimulatedTalos:
 
         self._world.etcd.record_takedown(machine)
         lifecycle.reboot(self._world, machine)
-        if machine.talos_api_faults.reboot_fault is RebootFault.LOST_AFTER:
+        if machine.talos_api_faults.reboot_fault is RebootFault.LOST_AFTER:  # it reboots, but the answer is lost
             raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
 
     # One machine
@@ -118,7 +118,7 @@ class SimulatedTalos:
     def _first_responder(self, target: TalosTarget) -> tuple[str, MachineRecord | FailedQuery]:
         """Return the target's first responding address and its machine, or else the last address and its failure."""
         address = ""
-        failure = _no_answer("", NoAnswerReason.NOT_ASKED, "there is no address to ask")
+        failure = _failed_query("", NoAnswerReason.NOT_ASKED, "there is no address to ask")
         for address in target.addresses:
             responder = self._responder_at(address)
             if not isinstance(responder, FailedQuery):
@@ -131,19 +131,19 @@ class SimulatedTalos:
         try:
             self.credential()
         except TalosError as error:
-            return _no_answer(address, NoAnswerReason.NOT_ASKED, str(error))
+            return _failed_query(address, NoAnswerReason.NOT_ASKED, str(error))
 
         machine = self._machine_at(address)
         if machine is None:
-            return _no_answer(address, NoAnswerReason.UNREACHABLE)
+            return _failed_query(address, NoAnswerReason.UNREACHABLE)
         has_lost_power = machine.booted_at is not None and not machine.is_talos_running
         if machine.is_rebooting or has_lost_power:
-            return _no_answer(address, NoAnswerReason.UNREACHABLE)
+            return _failed_query(address, NoAnswerReason.UNREACHABLE)
         if machine.talos_api_faults.no_answer_reason is not None:
-            return _no_answer(address, machine.talos_api_faults.no_answer_reason)
+            return _failed_query(address, machine.talos_api_faults.no_answer_reason)
         if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
             reason = NoAnswerReason.UNREACHABLE if machine.deleted else NoAnswerReason.UNKNOWN_AUTHORITY
-            return _no_answer(address, reason)
+            return _failed_query(address, reason)
         return machine
 
     def _machine_at(self, address: str) -> MachineRecord | None:
@@ -168,22 +168,22 @@ class SimulatedTalos:
             ready=machine.has_finished_boot and is_node_ready,
         )
 
-    def _etcd_view(self, address: str, machine: MachineRecord | FailedQuery) -> EtcdView | FailedQuery:
+    def _etcd_view(self, address: str, responder: MachineRecord | FailedQuery) -> EtcdView | FailedQuery:
         """Return the etcd cluster as this machine's member reports it, or why the member does not answer."""
-        if isinstance(machine, FailedQuery):
-            return machine
+        if isinstance(responder, FailedQuery):
+            return responder
         etcd = self._world.etcd
         etcd.update_leader_and_quorum()
-        member = etcd.member_of(machine)
+        member = etcd.member_of(responder)
         if member is None or not member.is_up:
-            return _no_answer(address, NoAnswerReason.UNREACHABLE, "its etcd does not answer")
+            return _failed_query(address, NoAnswerReason.UNREACHABLE, "its etcd does not answer")
         return EtcdView(
             member_id=member.id,
-            leader_id=_NO_LEADER_ID if machine.talos_api_faults.reports_no_leader else etcd.leader_id,
+            leader_id=_NO_LEADER_ID if responder.talos_api_faults.reports_no_leader else etcd.leader_id,
             is_learner=member.is_learner,
-            errors=machine.talos_api_faults.etcd_errors,
+            errors=responder.talos_api_faults.etcd_errors,
             alarms=tuple(etcd.alarms),
-            members=_member_list(etcd.members, machine.talos_api_faults.omitted_member_name),
+            members=_member_list(etcd.members, responder.talos_api_faults.omitted_member_name),
         )
 
 
@@ -204,12 +204,12 @@ class SimulatedChannel:
 
 def _member_list(members: list[EtcdMember], omitted_machine: str) -> tuple[EtcdMemberInfo, ...]:
     """Return the members in the order of their IDs, without the member of the Machine named `omitted_machine`."""
-    listed = []
+    member_infos = []
     for member in sorted(members, key=lambda member: member.id):
         if member.machine.name != omitted_machine:
             peer_urls = (f"https://{member.address}:{_ETCD_PEER_PORT}",)
-            listed.append(EtcdMemberInfo(member.id, member.name, member.is_learner, peer_urls))
-    return tuple(listed)
+            member_infos.append(EtcdMemberInfo(member.id, member.name, member.is_learner, peer_urls))
+    return tuple(member_infos)
 
 
 def _talos_stage(machine: MachineRecord) -> str:
@@ -218,8 +218,8 @@ def _talos_stage(machine: MachineRecord) -> str:
     return "running" if machine.has_finished_boot else "booting"
 
 
-def _no_answer(address: str, why: NoAnswerReason, detail: str = "") -> FailedQuery:
-    message = f"{detail or _ERROR_TEXTS[why]}, expected an answer of its Talos API"
+def _failed_query(address: str, reason: NoAnswerReason, detail: str = "") -> FailedQuery:
+    message = f"{detail or _ERROR_TEXTS[reason]}, expected an answer of its Talos API"
     if address:
         message = f"{address}: {message}"
-    return FailedQuery(why, message)
+    return FailedQuery(reason, message)

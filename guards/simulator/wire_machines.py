@@ -1,6 +1,8 @@
 """Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects.
 
 The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
+A `record` is the simulator's own state of an object. A Machine's `node_seen` is the name of its Node, once Cluster API
+has seen that Node.
 """
 
 from guards.simulator.conditions import provider_id, readiness_gates
@@ -101,7 +103,7 @@ def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
     """
     bootstrap = record.conditions["BootstrapConfigReady"]
     infrastructure = record.conditions["InfrastructureReady"]
-    node = record.conditions["NodeHealthy"]
+    node_healthy = record.conditions["NodeHealthy"]
     is_ready = record.bootstrap_ready and record.infrastructure_ready
     ready_since = max(bootstrap.last_transition_at, infrastructure.last_transition_at)
     ready = v1beta1_condition("Ready", "True" if is_ready else "False", ready_since, reason="Waiting")
@@ -110,7 +112,13 @@ def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
         v1beta1_condition(
             "InfrastructureReady", infrastructure.status, infrastructure.last_transition_at, "WaitingForInfrastructure"
         ),
-        v1beta1_condition("NodeHealthy", node.status, node.last_transition_at, "NodeProvisioning", node.message),
+        v1beta1_condition(
+            "NodeHealthy",
+            node_healthy.status,
+            node_healthy.last_transition_at,
+            "NodeProvisioning",
+            node_healthy.message,
+        ),
         ready,
     ]
 
@@ -162,27 +170,31 @@ def _deletion_status(record: MachineRecord) -> Object:
 
 
 def render_infrastructure_machine(record: ObjectRecord, capi: str, namespace: str) -> Object:
-    owner = record.owner
-    assert isinstance(owner, MachineRecord)
+    machine = record.owner
+    assert isinstance(machine, MachineRecord)
     spec = {"serverClassRef": {"kind": "ServerClass", "name": "any"}}
     body = build_object(record, capi, namespace, spec, status={})
     body["metadata"]["annotations"] = {
-        "cluster.x-k8s.io/cloned-from-name": owner.template.infrastructure,
+        "cluster.x-k8s.io/cloned-from-name": machine.template.infrastructure,
         "cluster.x-k8s.io/cloned-from-groupkind": f"MetalMachineTemplate.{INFRASTRUCTURE_GROUP}",
     }
-    if owner.infrastructure_ready:
-        body["spec"]["providerID"] = provider_id(owner)
+    if machine.infrastructure_ready:
+        body["spec"]["providerID"] = provider_id(machine)
         body["status"] = {"ready": True}
     return body
 
 
 def render_talos_config(record: ObjectRecord, capi: str, namespace: str) -> Object:
-    owner = record.owner
-    assert isinstance(owner, MachineRecord)
+    machine = record.owner
+    assert isinstance(machine, MachineRecord)
     status: Object = {"ready": False}
-    if owner.bootstrap_ready:
-        status = {"ready": True, "dataSecretName": f"{owner.name}-bootstrap-data", "talosConfig": FAKE_ADMIN_CREDENTIAL}
-    return build_object(record, capi, namespace, talos_spec(owner.pool, owner.template.config), status)
+    if machine.bootstrap_ready:
+        status = {
+            "ready": True,
+            "dataSecretName": f"{machine.name}-bootstrap-data",
+            "talosConfig": FAKE_ADMIN_CREDENTIAL,
+        }
+    return build_object(record, capi, namespace, talos_spec(machine.pool, machine.template.config), status)
 
 
 def talos_spec(pool: PoolRecord, revision: str) -> Object:
