@@ -8,6 +8,9 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
 
 The backstop never continues after a stop, a failure or a repair run. Each of its executions is called a "pass".
 
+The `RequestRecord` keeps the last run's request (who started it, with which arguments, for which specs) and its ending.
+`request.scope` is what that run covered. `request.requested_scope` is what a person or the trigger first asked for.
+
 A pass calls `record_backstop_pass` first. If work is waiting, it asks `arguments_of_next_run`, and creates that run
 under the name from `next_run_name`.
 """
@@ -57,7 +60,7 @@ def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
         waiting_since = record.waiting_since or snapshot.server_time
         return replace(record, waiting_since=waiting_since)
     if not have_specs_settled(snapshot) or describe_unfinished(snapshot, poll.scopes_with_pools):
-        return replace(record, waiting_since=None)  # a failure stands until its machines are back
+        return replace(record, waiting_since=None)  # not complete yet, so keep the request and its ending
 
     without_request = with_request(record, snapshot, None)
     return with_generation(without_request, snapshot)
@@ -66,13 +69,13 @@ def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
 def arguments_of_next_run(
     poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts
 ) -> dict[str, str] | None:
-    """Return the arguments of the run that has been asked for, or None. Preflight must still agree to it."""
+    """Return the arguments of the run that the backstop may start, or None. Preflight may still refuse it."""
     snapshot = poll.snapshot
     request = record.request
     if starts is BackstopStarts.LOST_EVENTS:
         return None  # this setting only makes up for missed triggers, see `lost_events`
     if record.cluster_uid != snapshot.cluster.uid or snapshot.backup_restore_evidence:
-        return None  # there is no record, or it may be older than a stop
+        return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
     if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
     if request and not _allows_another_run(request, record, snapshot, lease_state):
@@ -95,7 +98,7 @@ def _allows_another_run(
         return False
     run_state = lease_state.run_state
     if run_state and lease_state.saved_by_run_uid == request.submission.uid and run_state.backup_restore_evidence:
-        # That run has seen the Cluster being restored, so the record may be older than a stop.
+        # That run has seen the Cluster being restored, so the record may lack a stop made after the backup.
         return False
     return count_runs_without_progress(snapshot, record) < MAX_RUNS_WITHOUT_PROGRESS
 
@@ -105,14 +108,15 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
 
     For example, if the workers have changed since a run of the whole cluster, only the control plane continues.
     """
-    specs = fingerprint_specs(poll.snapshot)
+    fingerprints = fingerprint_specs(poll.snapshot)
     is_unchanged = {
-        Scope.CONTROL_PLANE: specs.control_plane == request.spec_fingerprints.control_plane,
-        Scope.WORKERS: specs.workers == request.spec_fingerprints.workers,
+        Scope.CONTROL_PLANE: fingerprints.control_plane == request.spec_fingerprints.control_plane,
+        Scope.WORKERS: fingerprints.workers == request.spec_fingerprints.workers,
     }
     if request.scope is Scope.ALL and all(is_unchanged.values()):
         return Scope.ALL
 
+    # The control plane rolls out first, so a run of the whole cluster never continues with the workers alone.
     first_scope = Scope.CONTROL_PLANE if request.scope is Scope.ALL else request.scope
     if is_unchanged[first_scope] and first_scope in scopes_with_work(poll):
         return first_scope
@@ -128,14 +132,15 @@ def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
     if record.run_ending in (Ending.STOPPED, Ending.FAILED):
         return False
 
-    pool = control_plane_of(poll.snapshot)
-    if pool and pool.generation > known_generation(record, poll.snapshot):
+    control_plane = control_plane_of(poll.snapshot)
+    if control_plane and control_plane.generation > known_generation(record, poll.snapshot):
         return False  # a change of the control plane gets its run from the trigger
 
     request = record.request
     if request is None or request.requested_scope is Scope.ALL:
         return True
-    return scopes_with_work(poll) == {request.requested_scope}  # a person has left the other machines out
+    # A person has limited the rollout to one scope, so all of the work must be within it.
+    return scopes_with_work(poll) == {request.requested_scope}
 
 
 def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]:
@@ -157,7 +162,7 @@ def _can_start_unattended(poll: Poll) -> bool:
     """Return whether a new rollout may start unattended: the specs have settled, and all machines are available."""
     snapshot = poll.snapshot
     if poll.parameters.enforce and not plan(poll):
-        return False  # only a replacement is open, such as one by a MachineHealthCheck
+        return False  # there is nothing to remove, only a replacement to finish, such as a MachineHealthCheck's
     return have_specs_settled(snapshot) and all(is_available(machine) for machine in snapshot.machines)
 
 
@@ -193,6 +198,8 @@ def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
     Preflight computes the name again. If it differs, a commit, a stop or another run came in between, and the run ends.
     """
     earlier_run = record.request.submission.uid if record.request else ""
-    specs = fingerprint_specs(snapshot)
+    fingerprints = fingerprint_specs(snapshot)
     facts = [snapshot.cluster.uid, earlier_run, str(record.run_ending), str(record.waiting_since)]
-    return run_name_prefix(snapshot.cluster.name) + fingerprint(*facts, specs.control_plane, specs.workers)
+    return run_name_prefix(snapshot.cluster.name) + fingerprint(
+        *facts, fingerprints.control_plane, fingerprints.workers
+    )

@@ -2,7 +2,10 @@
 
 The record remembers between runs who asked for the last rollout, how it ended, and which generation of the control
 plane has been handled. It keeps a repeated event, or the backstop (the periodic resync), from starting a rollout that
-nobody wants. The parameter `tcp_generation` is the generation whose event triggered the run.
+nobody wants.
+
+The trigger starts a run for each change of the control plane, and passes its `metadata.generation` in the parameter
+`tcp_generation` (TCP stands for TalosControlPlane). `with_generation` marks a generation as handled.
 """
 
 from dataclasses import replace
@@ -26,18 +29,19 @@ from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.parameters import Scope
 
 
-def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submission) -> RequestRecord:
     """Return the record with this run's request."""
-    if is_request_of_run(record, run.uid):
+    if is_request_of_run(record, submission.uid):
         return record
 
     snapshot = poll.snapshot
     parameters = poll.parameters
-    if run.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
-        # A restored Cluster has no status at first. A request would lift its stop, and let the backstop follow.
+    if submission.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
+        # A restored Cluster has no status at first. Record no request for it: that would erase an operator's
+        # earlier stop, and the backstop could then continue the rollout.
         return with_generation(record, snapshot, int(parameters.tcp_generation))
 
-    request = _new_request(poll, record, run)
+    request = _new_request(poll, record, submission)
     record = with_request(record, snapshot, request)
 
     if parameters.tcp_generation:
@@ -49,11 +53,11 @@ def record_admitted_run(poll: Poll, record: RequestRecord, run: Submission) -> R
     return record
 
 
-def _new_request(poll: Poll, record: RequestRecord, run: Submission) -> RolloutRequest:
+def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> RolloutRequest:
     snapshot = poll.snapshot
     parameters = poll.parameters
-    if run.origin is Origin.BACKSTOP:
-        # The backstop's run may cover only a part of the scope that a person or the trigger began with. Keep that one.
+    if submission.origin is Origin.BACKSTOP:
+        # Remember the scope that was first asked for, because the backstop's run may cover only a part of it.
         requested_scope = record.request.requested_scope if record.request else Scope.ALL
         no_progress_run_count = count_runs_without_progress(snapshot, record)
     else:
@@ -61,7 +65,7 @@ def _new_request(poll: Poll, record: RequestRecord, run: Submission) -> RolloutR
         no_progress_run_count = 0
 
     return RolloutRequest(
-        submission=run,
+        submission=submission,
         started_at=snapshot.server_time,
         scope=parameters.scope,
         requested_scope=requested_scope,
@@ -72,17 +76,17 @@ def _new_request(poll: Poll, record: RequestRecord, run: Submission) -> RolloutR
     )
 
 
-def record_declined_run(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+def record_declined_run(poll: Poll, record: RequestRecord, submission: Submission) -> RequestRecord:
     """Return the record with the declined run's event marked as handled. The earlier request is kept."""
-    if run.origin is not Origin.TRIGGER:
-        if record.pending_run_name != run.name:
+    if submission.origin is not Origin.TRIGGER:
+        if record.pending_run_name != submission.name:
             return record
-        # The backstop created this run and nobody has terminated it, so another may follow it.
+        # The backstop created this run, and creates no other until its name is cleared.
         return replace(record, pending_run_name="")
 
     generation = int(poll.parameters.tcp_generation)
-    is_new = generation > known_generation(record, poll.snapshot)
-    if is_new and not _must_keep_ending(poll, record) and has_work_left(poll):
+    is_new_generation = generation > known_generation(record, poll.snapshot)
+    if is_new_generation and not _must_keep_ending(poll, record) and has_work_left(poll):
         # Record a failure, because `backstop: all` would otherwise start the rollout that was just declined.
         record = replace(record, run_ending=Ending.FAILED)
     return with_generation(record, poll.snapshot, generation)

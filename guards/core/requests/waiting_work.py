@@ -2,6 +2,12 @@
 
 The backstop (the periodic resync) sends this notice if no run is active and it starts none itself. The notice says why
 the rollout is idle and what is left. It suggests a new run only if that run would pass its preflight.
+
+Each notice has a topic, by which repeated notices are recognized:
+
+- `ENDED_TOPIC`: the last run ended early, and has reported this work itself.
+- `RECOVERED_TOPIC`: what ended the last run is over, so a new run could continue.
+- `HELD_TOPIC`: any other work that has no run, such as a later commit.
 """
 
 from dataclasses import replace
@@ -62,23 +68,25 @@ class _NextRun(NamedTuple):
 def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> BackstopNotice | None:
     """Return a notice about work that no run is going to do, or None if a run may be about to start."""
     if _may_start_soon(poll, record):
-        return None  # the sync, the trigger or a person may be about to follow
+        return None
 
     next_run = _predict_next_run(poll, lease_state)
     idle_state = _describe_idle_state(poll, record, next_run)
-    open_replacements = _describe_open_replacements(poll)
+    replacement_texts = _describe_open_replacements(poll)
     is_stopped = record.run_ending is Ending.STOPPED
 
-    text = f"{idle_state.reason}: {_summarize_work(poll, open_replacements)}"
-    remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(open_replacements))
+    text = f"{idle_state.reason}: {_summarize_work(poll, replacement_texts)}"
+    remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
 
+    # A deliberate state pages nobody.
     is_halted_by_operator = is_stopped or poll.snapshot.cluster.hold_annotation is not None
-    is_deliberate = is_halted_by_operator and _are_all_available(poll) and not open_replacements
+    is_deliberate = is_halted_by_operator and _are_all_available(poll) and not replacement_texts
     return BackstopNotice(idle_state.topic, (finding, *next_run.findings), is_deliberate=is_deliberate)
 
 
 def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether the change is so recent that the trigger or a person may still start a run for it."""
     snapshot = poll.snapshot
     waiting_since = record.waiting_since or snapshot.server_time
     waiting_time = snapshot.server_time - waiting_since
@@ -86,11 +94,12 @@ def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
 
 
 def _predict_next_run(poll: Poll, lease_state: LeaseState) -> _NextRun:
+    """Evaluate preflight for a run that covers the work left, and acknowledges any failure of the last run."""
     needs_acknowledgement = any(check_last_run(poll, lease_state))
     arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
     next_poll = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
-    verdict = preflight(next_poll, lease_state, newer_run=None, holder=None)
-    return _NextRun(next_poll, needs_acknowledgement, can_start=verdict.exit is Exit.DONE, findings=verdict.findings)
+    result = preflight(next_poll, lease_state, newer_run=None, holder=None)
+    return _NextRun(next_poll, needs_acknowledgement, can_start=result.exit is Exit.DONE, findings=result.findings)
 
 
 def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) -> _IdleState:
@@ -102,8 +111,8 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
 
     if record.run_ending in _ENDING_TEXTS:
         request = record.request
-        has_changed = request is not None and request.spec_fingerprints != fingerprint_specs(poll.snapshot)
-        is_announced_by_run = not has_changed or record.run_ending is Ending.CHANGED
+        have_specs_changed = request is not None and request.spec_fingerprints != fingerprint_specs(poll.snapshot)
+        is_announced_by_run = not have_specs_changed or record.run_ending is Ending.CHANGED
         topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
         return _IdleState(topic, _ENDING_TEXTS[record.run_ending])
 
@@ -114,34 +123,34 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
 
 def _describe_open_replacements(poll: Poll) -> list[str]:
     """Describe the open replacements that may not complete without a run."""
-    is_healthy = _are_all_available(poll)
-    unfinished = []
+    are_all_available = _are_all_available(poll)
+    descriptions = []
     for replacement in replacements_to_finish(poll):
         if not replacement.removal_started_at:
             continue
-        if needs_run_to_complete(poll, replacement) or not is_healthy:
-            unfinished.append(f"{replacement} waits for {replacement.wait_message}")
-    return unfinished
+        if needs_run_to_complete(poll, replacement) or not are_all_available:
+            descriptions.append(f"{replacement} waits for {replacement.wait_message}")
+    return descriptions
 
 
-def _summarize_work(poll: Poll, open_replacements: list[str]) -> str:
+def _summarize_work(poll: Poll, replacement_texts: list[str]) -> str:
     work_left = describe_work_left(poll, poll.scopes_with_pools)
-    details = (join_truncated(open_replacements), *work_left, describe_due_expiry(poll))
+    details = (join_truncated(replacement_texts), *work_left, describe_due_expiry(poll))
     return "; ".join(filter(None, details))
 
 
 def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped_midway: bool) -> tuple[Remedy, ...]:
-    explain = commands.explain_remedy(poll)
+    explain_remedy = commands.explain_remedy(poll)
     if not next_run.can_start:
-        return (explain,)
+        return (explain_remedy,)
 
     remedies = []
     if is_stopped_midway:
         remedies.append(safe_remedy("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
-    # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
+    # Do not suggest acknowledging a failure while a machine is down: the cause may be a bad commit, not a slow host.
     if _are_all_available(poll) or not next_run.needs_acknowledgement:
         remedies.append(new_run_remedy(commands.submit(next_run.poll)))
-    return (*remedies, explain)
+    return (*remedies, explain_remedy)
 
 
 def _are_all_available(poll: Poll) -> bool:

@@ -4,8 +4,8 @@ A run tolerates some states for a while, such as a stale status, because later p
 functions have no earlier or later poll, so they report a failure wherever a run would wait.
 
 There are three questions: would a run start (`preflight_now`), is the budget met (`check_budget_now`), and is the
-cluster *settled*, with nothing left to roll out or wait for (`unsettled_findings`)? Rule IDs such as G4 are
-explained in docs/rules.md.
+cluster *settled*, with nothing left to roll out or wait for (`unsettled_findings`)? G4 is the ID of the rule
+for outages of the workload API (docs/rules.md).
 """
 
 from dataclasses import replace
@@ -35,20 +35,20 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import new_run_remedy, safe_remedy
 
 
-def preflight_now(poll: Poll, lease_state: LeaseState, why_locked: str | None) -> Result:
+def preflight_now(poll: Poll, lease_state: LeaseState, lease_refusal: str | None) -> Result:
     """Return preflight's result. If a run would wait before it refuses, the first finding says for what.
 
-    `why_locked` is the refusal message to use if another run holds the Lease, else None.
+    `lease_refusal` is the refusal message to use if another run holds the Lease, else None.
     """
-    result = preflight(poll, lease_state, newer_run=None, holder=why_locked)
+    result = preflight(poll, lease_state, newer_run=None, holder=lease_refusal)
     if poll.parameters.enforce:
         why_gate_is_missing = gate_of(poll.snapshot).not_found_message
         if why_gate_is_missing and result.decision in (Decision.ROLL, Decision.REFUSED):
             return refuse_without_gate(poll, why_gate_is_missing)
 
-    stale_status = _why_status_is_stale(poll)
-    if result.decision is Decision.ROLL and stale_status:  # the run would start, and then wait
-        return replace(Result.failed(Exit.REFUSED, *stale_status), decision=result.decision)
+    stale_findings = _stale_status_findings(poll)
+    if result.decision is Decision.ROLL and stale_findings:  # the run would start, and then wait
+        return replace(Result.failed(Exit.REFUSED, *stale_findings), decision=result.decision)
 
     if result.exit is not Exit.REFUSED:
         return result
@@ -59,6 +59,7 @@ def preflight_now(poll: Poll, lease_state: LeaseState, why_locked: str | None) -
 
 
 def _with_leading_wait(result: Result, wait_finding: Finding) -> Result:
+    """Return the refusal with a new first finding, which says what a run would wait for."""
     leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
     failed = Result.failed(result.exit, leading_finding, *result.findings, label=result.label)
     return replace(failed, decision=result.decision, commands=result.commands)
@@ -66,7 +67,7 @@ def _with_leading_wait(result: Result, wait_finding: Finding) -> Result:
 
 def check_budget_now(poll: Poll) -> Result:
     """Return a success if the unavailability budgets are known to be met, and otherwise a refusal."""
-    findings = [*check_pools_exist(poll), *_why_status_is_unknown(poll), *find_budget_violations(poll)]
+    findings = [*check_pools_exist(poll), *_unknown_status_findings(poll), *find_budget_violations(poll)]
     if not findings:
         findings = _missing_replica_findings(poll)
     if not findings:
@@ -109,16 +110,16 @@ def _permits_over_budget(poll: Poll) -> list[Finding]:
 
 
 def _usable_permit_findings(poll: Poll) -> list[Finding]:
-    close = safe_remedy("if no run is active, revoke it", commands.cli(poll, "gate close"))
+    revoke_remedy = safe_remedy("if no run is active, revoke it", commands.cli(poll, "gate close"))
     return [
-        Finding("permit", f"the permit for {permit} may still be used", remedies=(close,))
+        Finding("permit", f"the permit for {permit} may still be used", remedies=(revoke_remedy,))
         for permit in usable_permits(poll)
     ]
 
 
-def _why_status_is_unknown(poll: Poll) -> list[Finding]:
+def _unknown_status_findings(poll: Poll) -> list[Finding]:
     """Return why the Machines' conditions may not reflect their Nodes: they are stale, or Cluster API is paused."""
-    if findings := _why_status_is_stale(poll):
+    if findings := _stale_status_findings(poll):
         return findings
     if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
         text = f"{join_truncated(poll.paused_objects)} is paused, so Cluster API does not report the state of its Nodes"
@@ -126,21 +127,25 @@ def _why_status_is_unknown(poll: Poll) -> list[Finding]:
     return []
 
 
-def _why_status_is_stale(poll: Poll) -> list[Finding]:
+def _stale_status_findings(poll: Poll) -> list[Finding]:
     """Return a finding if the workload API is unreachable, or a machine's status is out of date."""
-    cluster = f"Cluster {poll.snapshot.cluster.name}"
-    check = (commands.inspect_cluster_remedy(poll),)
+    subject = f"Cluster {poll.snapshot.cluster.name}"
+    remedies = (commands.inspect_cluster_remedy(poll),)
     if is_cluster_unreachable(poll.snapshot):
-        return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
-    if hidden := [machine for machine in poll.machines if is_state_unknown(machine) and not machine.deleting_since]:
-        text = f"the status of {join_machine_names(hidden)} is out of date"
-        return [Finding("G4", text, subject=cluster, remedies=check)]
+        return [
+            Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", subject, remedies=remedies)
+        ]
+    if stale_machines := [
+        machine for machine in poll.machines if is_state_unknown(machine) and not machine.deleting_since
+    ]:
+        text = f"the status of {join_machine_names(stale_machines)} is out of date"
+        return [Finding("G4", text, subject=subject, remedies=remedies)]
     return []
 
 
 def unsettled_findings(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
-    if findings := [*check_pools_exist(poll), *_why_status_is_unknown(poll)]:
+    if findings := [*check_pools_exist(poll), *_unknown_status_findings(poll)]:
         return findings
 
     result = preflight(poll, lease_state, newer_run=None, holder=None)
@@ -156,17 +161,17 @@ def unsettled_findings(poll: Poll, lease_state: LeaseState) -> list[Finding]:
 def _work_in_progress_finding(poll: Poll) -> Finding:
     """Describe what is still going on in a cluster that preflight neither refuses nor finds converged."""
     scopes = poll.scopes_with_pools
-    open_records = replacements_to_await(poll, scopes[-1])
+    open_replacements = replacements_to_await(poll, scopes[-1])
     causes = list(describe_unfinished(poll.snapshot, scopes))
-    causes += [f"{record} is open" for record in open_records]
+    causes += [f"{replacement} is open" for replacement in open_replacements]
     default_text = f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
     text = "; ".join(causes) or default_text
 
-    suggestions = suggest_remedies(poll)
-    needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
-    if poll.parameters.enforce and needs_a_run and not suggestions:
-        suggestions = (new_run_remedy(commands.submit(poll), text="if no run is active, start one"),)
-    return Finding(rule="", text=text, remedies=suggestions)
+    remedies = suggest_remedies(poll)
+    needs_a_run = open_replacements or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
+    if poll.parameters.enforce and needs_a_run and not remedies:
+        remedies = (new_run_remedy(commands.submit(poll), text="if no run is active, start one"),)
+    return Finding(rule="", text=text, remedies=remedies)
 
 
 def describe_settled(poll: Poll) -> str:

@@ -1,4 +1,8 @@
-"""Turn the difference between two polls into machine events."""
+"""Turn the difference between two polls into events for the run's history.
+
+`observe_machines` reduces a poll to one observation per machine, and `machine_change_events` compares two such results.
+A machine is "new" if it was created during the run. `replacement_events` compares the open replacements likewise.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -34,10 +38,10 @@ class MachineObservation:
 
 def observe_machines(poll: Poll) -> dict[str, MachineObservation]:
     """Return the supervised machines by name, oldest first."""
-    available = find_available_uids(poll.snapshot)
+    available_uids = find_available_uids(poll.snapshot)
     observations = {}
     for machine in sorted(poll.machines, key=lambda machine: machine.created_at):
-        state = MachineState.READY if machine.uid in available else _machine_state(machine, poll)
+        state = MachineState.READY if machine.uid in available_uids else _machine_state(machine, poll)
         observations[machine.name] = _build_observation(machine, state, poll)
     return observations
 
@@ -78,9 +82,9 @@ def machine_change_events(
         yield StepStarted(at)
         before = {}
 
-    for name, gone in before.items():
+    for name, previous in before.items():
         if name not in after:
-            yield MachineChanged(at, name, MachineState.ABSENT, gone.scope, gone.pool)
+            yield MachineChanged(at, name, MachineState.ABSENT, previous.scope, previous.pool)
     for name, current in after.items():
         yield from _changes_of_machine(at, name, before.get(name), current)
 
@@ -89,23 +93,24 @@ def _changes_of_machine(
     at: datetime, name: str, previous: MachineObservation | None, current: MachineObservation
 ) -> Iterator[Event]:
     """Yield an event if the machine's state has changed, and another if it now waits for something else."""
-    # When a machine is first seen, report it unless it is Ready and older than the run.
+    # When a machine is first seen, report it if it is not Ready or is new. Only a new one has `created_at`.
     if previous is None:
         has_changed = current.state is not MachineState.READY or current.created_at is not None
     else:
         has_changed = current.state is not previous.state
 
     if has_changed:
+        # Report the startup times only when the machine first becomes Ready, not when it recovers later.
         was_starting = previous is None or previous.state is MachineState.STARTING
         created_at = current.created_at if was_starting else None
         ready_at = current.ready_at if was_starting else None
         yield MachineChanged(at, name, current.state, current.scope, current.pool, created=created_at, ready=ready_at)
 
     # After a change of state, the reason is reported again even if it is the same.
-    last_reason = ""
+    reported_reason = ""
     if previous and not has_changed:
-        last_reason = previous.wait_reason
-    if current.wait_reason != last_reason:
+        reported_reason = previous.wait_reason
+    if current.wait_reason != reported_reason:
         yield MachineWaiting(at, name, current.wait_reason)
 
 
@@ -116,20 +121,22 @@ def replacement_events(
 
     Unused permits are reported by separate events.
     """
-    open_before = {record.name: record for record in before.replacements if record.removal_started_at}
-    open_after = {record.name: record for record in after.replacements if record.removal_started_at}
-    tracked = {record.name: record for record in tracked_records(poll).replacements}
+    open_before = {
+        replacement.name: replacement for replacement in before.replacements if replacement.removal_started_at
+    }
+    open_after = {replacement.name: replacement for replacement in after.replacements if replacement.removal_started_at}
+    latest_by_name = {replacement.name: replacement for replacement in tracked_records(poll).replacements}
 
     opened_or_closed = set(open_before).symmetric_difference(open_after)
     for name in sorted(opened_or_closed):
         has_opened = name in open_after
         # A replacement that has closed at this poll is still tracked, in a newer state than `before` has.
-        record = open_after[name] if has_opened else tracked.get(name, open_before[name])
+        replacement = open_after[name] if has_opened else latest_by_name.get(name, open_before[name])
         yield ReplacementChanged(
             at=poll.now,
             open=has_opened,
             name=name,
-            pool=record.pool_key,
-            cause=str(record.cause),
-            successor=record.successor_name,
+            pool=replacement.pool_key,
+            cause=str(replacement.cause),
+            successor=replacement.successor_name,
         )

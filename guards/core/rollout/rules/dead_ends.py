@@ -1,13 +1,13 @@
-"""Detect that a run is at a dead end: no amount of waiting can get it the next permit.
+"""Detect that a run is at a dead end: no amount of waiting can get it the next permit to remove a machine.
 
 For example, the control plane must roll first but the run covers only the workers. The run then fails with a remedy,
-instead of waiting for its timeout.
+instead of waiting for its timeout. The finding that says why is the "blocker".
 
 There is no dead end in watch mode, or while a permit can be granted. A run that was asked to stop and a repair run have
 rules of their own. For any other run, these cases are tried in order:
 
 1. The operator has asked for a retry that is impossible.
-2. The next pool has a hold that waiting cannot resolve.
+2. The next pool is blocked by a rule that waiting cannot satisfy.
 3. Workers are missing until the control plane is upgraded, and this run does not cover the control plane.
 4. The run waits for the replacement of a failed machine, which only another run may permit.
 
@@ -48,12 +48,12 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
         return retry_refusal
 
     next_plan = _find_next_plan(poll, step)
-    if next_plan and (hold := _find_fatal_hold(poll, next_plan)):
-        return hold
+    if next_plan and (blocker := _find_pool_blocker(poll, next_plan)):
+        return blocker
 
     if any(count_blocked_replicas(poll, pool) for pool in poll.pools):
         return next(control_plane_run_holds(poll), None)
-    return next(_repairs_of_another_run(poll, next_plan), None)
+    return next(_findings_for_awaited_repairs(poll, next_plan), None)
 
 
 def dead_end_findings(poll: Poll) -> list[Finding]:
@@ -61,24 +61,25 @@ def dead_end_findings(poll: Poll) -> list[Finding]:
 
     If the fix needs a Git commit, all failed preconditions are returned, so that one commit can fix them together.
     """
-    obstacle = find_permanent_blocker(poll)
-    if obstacle is None:
+    blocker = find_permanent_blocker(poll)
+    if blocker is None:
         return []
-    failed = reasons_not_to_start(poll) if look_up_rule(obstacle.rule).needs_spec_change else []
-    return failed or [obstacle]
+    failed_preconditions = reasons_not_to_start(poll) if look_up_rule(blocker.rule).needs_spec_change else []
+    return failed_preconditions or [blocker]
 
 
-def _find_fatal_hold(poll: Poll, pool_plan: PoolGatePlan) -> Finding | None:
-    """Return the pool's hold if it ends the run now, or else None."""
+def _find_pool_blocker(poll: Poll, pool_plan: PoolGatePlan) -> Finding | None:
+    """Return the finding that blocks the pool if it ends the run now, or else None."""
     if not pool_plan.blocking_finding or not pool_plan.ends_run:
         return None
     if look_up_rule(pool_plan.blocking_finding.rule).ends_run_once_available and is_any_unavailable(poll):
-        return None  # this hold lets the run finish the current replacement first
+        return None  # this rule lets the run finish the current replacement first
 
-    hold = replace(pool_plan.blocking_finding, subject=str(pool_plan.pool))
-    if hold.rule == "new-run":
-        return with_revert_retry(poll, hold)
-    return hold
+    blocker = replace(pool_plan.blocking_finding, subject=str(pool_plan.pool))
+    if blocker.rule == "new-run":
+        # The template has changed during the run. If that reverts a bad commit, the new run may have to be a retry.
+        return with_revert_retry(poll, blocker)
+    return blocker
 
 
 def _find_next_plan(poll: Poll, step: Scope) -> PoolGatePlan | None:
@@ -89,10 +90,11 @@ def _find_next_plan(poll: Poll, step: Scope) -> PoolGatePlan | None:
     return None
 
 
-def _repairs_of_another_run(poll: Poll, next_plan: PoolGatePlan | None) -> Iterator[Finding]:
+def _findings_for_awaited_repairs(poll: Poll, next_plan: PoolGatePlan | None) -> Iterator[Finding]:
     """Ask for a new run if this run waits for a repair that it may not permit itself.
 
-    That happens if the failed machine is outside the run's scope, or if its pool's template has changed during the run.
+    That happens if the failed machine is outside the run's scope (rule `scope`), or if its pool's template has changed
+    during the run (rule `new-run`).
     """
     for pool_plan in plan(poll):
         if not pool_plan.blocking_finding or pool_plan.blocking_finding.rule not in ("scope", "new-run"):
@@ -100,8 +102,10 @@ def _repairs_of_another_run(poll: Poll, next_plan: PoolGatePlan | None) -> Itera
         for removal in pool_plan.removals:
             has_priority = bool(removal.machines) and precedes_control_plane(poll, pool_plan.pool, removal)
             if has_priority and _waits_for_repair(poll, next_plan, removal):
-                run = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
-                yield Finding("new-run", f"{removal} must be replaced first", pool_plan.pool.reference, remedies=(run,))
+                remedy = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
+                yield Finding(
+                    "new-run", f"{removal} must be replaced first", pool_plan.pool.reference, remedies=(remedy,)
+                )
 
 
 def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, repair: Removal) -> bool:
@@ -113,12 +117,12 @@ def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, repair: Remova
     if next_plan is None:
         return takes_only_failed_successors(poll, repair)  # a run ends only once all replacements are closed
     if next_plan.waits and next_plan.waits[0].urgent:
-        return True
+        return True  # the next pool already waits for something that pages an operator
 
     if not next_plan.blocking_finding:
         return False
     rule = next_plan.blocking_finding.rule
-    if rule == "replacement":
+    if rule == "replacement":  # the next pool waits for an earlier replacement to complete
         return takes_only_failed_successors(poll, repair)
     # A failed machine of another scope uses this pool's budget only if the whole cluster shares one.
     return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER
