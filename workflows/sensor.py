@@ -6,8 +6,8 @@ that is the only way to learn of changes made while it was down.
 Duplicate events are harmless. The Workflow's name contains the control plane's UID and generation, so a second create
 fails with AlreadyExists.
 
-A change reaches a run in three steps. Here, an *event* is also the name that ties them together: there is one for each
-namespace and kind of control plane (`_list_watched_events`).
+A change reaches a run in three steps. An event name ties them together, and there is one for each namespace and kind
+of control plane. An `Adapter` describes such a kind, and the `Site` is the content of rollout.yaml.
 
 1. The EventSource *watches* the control planes, and publishes each change on the EventBus (`_resource_watch`).
 2. A *dependency* of the Sensor subscribes to the event. Its Lua filter drops the changes that need no run
@@ -35,13 +35,13 @@ TRIGGER_NAME = "capi-rollout"
 
 # Depending on its provider, a control plane names its Cluster in a label (`Adapter.labelled`) or in an owner reference.
 # So the Lua function `cluster`, which says whether it belongs to a Cluster, has two versions.
-_HAS_LABEL = f"""\
+_LUA_HAS_CLUSTER_LABEL = f"""\
 local function cluster(metadata)
   local name = metadata.labels ~= nil and metadata.labels["{CLUSTER_LABEL}"]
   return name and name ~= ""
 end
 """
-_HAS_OWNER = """\
+_LUA_HAS_CLUSTER_OWNER = """\
 local function cluster(metadata)
   for _, owner in ipairs(metadata.ownerReferences or {}) do
     if owner.kind == "Cluster" then return true end
@@ -114,14 +114,14 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
 
     jetstream = site.events.event_bus.jetstream
     watched_events = _list_watched_events(site)
-    sources = _watches_by_source(watched_events)
+    watches_by_source = _watches_by_source(watched_events)
     source_by_event = {}
-    for name, resources in sources.items():
-        source_by_event.update(dict.fromkeys(resources, name))
+    for source_name, watches in watches_by_source.items():
+        source_by_event.update(dict.fromkeys(watches, source_name))
 
     manifests = [event_bus(site, jetstream)] if jetstream else []
     manifests += _build_sensors(site, watched_events, source_by_event)
-    manifests += [_build_event_source(site, name, resources) for name, resources in sources.items()]
+    manifests += [_build_event_source(site, source_name, watches) for source_name, watches in watches_by_source.items()]
     return manifests
 
 
@@ -144,19 +144,19 @@ def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, ev
 
     They are split over several EventSources if one would be too large.
     """
-    resources = {}
-    contents = {}
-    for event, (namespace, adapter) in watched_events.items():
-        resources[event] = _resource_watch(namespace, adapter)
-        contents[event] = [event, resources[event].to_manifest()]  # both count toward the EventSource's size
+    watches = {}
+    serialized = {}
+    for event_name, (namespace, adapter) in watched_events.items():
+        watches[event_name] = _resource_watch(namespace, adapter)
+        serialized[event_name] = [event_name, watches[event_name].to_manifest()]  # to measure its size
 
-    sources = {}
-    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
-        sources[name] = {event: resources[event] for event in batch}
-    return sources
+    watches_by_source = {}
+    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(serialized.items(), MAX_EVENTS_OBJECT_BYTES)):
+        watches_by_source[name] = {event_name: watches[event_name] for event_name in batch}
+    return watches_by_source
 
 
-def _build_event_source(site: Site, name: str, resources: dict[str, events.ResourceWatch]) -> Manifest:
+def _build_event_source(site: Site, name: str, watches: dict[str, events.ResourceWatch]) -> Manifest:
     """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # The Sensor misses events that are sent before it subscribes, so the EventSource is in a later sync wave.
@@ -165,7 +165,7 @@ def _build_event_source(site: Site, name: str, resources: dict[str, events.Resou
         spec=events.EventSourceSpec(
             event_bus_name=site.events.event_bus.name,
             template=events.PodTemplate(service_account_name=EVENT_SOURCE_ACCOUNT),
-            resource=resources,
+            resource=watches,
         ),
     ).to_manifest()
 
@@ -178,20 +178,22 @@ def _build_sensors(site: Site, watched_events: _WatchedEvents, source_by_event: 
     """
     dependencies = {}
     triggers = {}
-    contents = {}  # what each event adds to the size of its Sensor
-    for event, (namespace, adapter) in watched_events.items():
-        dependencies[event] = _build_dependency(event, source_by_event[event], adapter, site.untriggered_in(namespace))
-        triggers[event] = _build_trigger(site, event, adapter)
-        contents[event] = [dependencies[event].to_manifest(), triggers[event].to_manifest()]
+    serialized = {}  # what each event adds to the size of its Sensor
+    for event_name, (namespace, adapter) in watched_events.items():
+        dependencies[event_name] = _build_dependency(
+            event_name, source_by_event[event_name], adapter, site.untriggered_in(namespace)
+        )
+        triggers[event_name] = _build_trigger(site, event_name, adapter)
+        serialized[event_name] = [dependencies[event_name].to_manifest(), triggers[event_name].to_manifest()]
 
-    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(contents.items(), MAX_EVENTS_OBJECT_BYTES)):
+    for name, batch in assign_batch_names(TRIGGER_NAME, split_by_size(serialized.items(), MAX_EVENTS_OBJECT_BYTES)):
         yield events.Sensor(
             metadata=build_metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(
                 event_bus_name=site.events.event_bus.name,
                 template=events.PodTemplate(service_account_name=SENSOR_ACCOUNT),
-                dependencies=[dependencies[event] for event in batch],
-                triggers=[triggers[event] for event in batch],
+                dependencies=[dependencies[event_name] for event_name in batch],
+                triggers=[triggers[event_name] for event_name in batch],
             ),
         ).to_manifest()
 
@@ -237,12 +239,14 @@ def _resource_watch(namespace: str, adapter: Adapter) -> events.ResourceWatch:
     )
 
 
-def _build_dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
-    """Return the Sensor's subscription to one event. Its filter drops the clusters in `untriggered`."""
-    skip_statements = "".join(_skip_statement(adapter, name) for name in untriggered)
-    cluster_function = _HAS_LABEL if adapter.labelled else _HAS_OWNER
-    script = events.Filters(script=cluster_function + skip_statements + NEW_GENERATION_FILTER)
-    return events.Dependency(name=event, event_source_name=source, event_name=event, filters=script)
+def _build_dependency(
+    event_name: str, source: str, adapter: Adapter, skipped_clusters: Sequence[str]
+) -> events.Dependency:
+    """Return the Sensor's subscription to one event. Its filter drops the clusters in `skipped_clusters`."""
+    skip_statements = "".join(_skip_statement(adapter, name) for name in skipped_clusters)
+    cluster_function = _LUA_HAS_CLUSTER_LABEL if adapter.labelled else _LUA_HAS_CLUSTER_OWNER
+    filters = events.Filters(script=cluster_function + skip_statements + NEW_GENERATION_FILTER)
+    return events.Dependency(name=event_name, event_source_name=source, event_name=event_name, filters=filters)
 
 
 def _skip_statement(adapter: Adapter, cluster: str) -> str:
@@ -256,51 +260,57 @@ def _skip_statement(adapter: Adapter, cluster: str) -> str:
     )
 
 
-def _build_trigger(site: Site, event: str, adapter: Adapter) -> events.Trigger:
+def _build_trigger(site: Site, event_name: str, adapter: Adapter) -> events.Trigger:
     """Return the Sensor's trigger that creates a run's Workflow for one event."""
     arguments = dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE)
     run = build_triggered_run(PLACEHOLDER_VALUE, site.argo.namespace, arguments, site.argo.instance_id)
     return events.Trigger(
         retry_strategy=events.RetryStrategy(steps=3, duration="2s", factor=2),
         template=events.TriggerTemplate(
-            name=f"submit-{event}",
-            conditions=event,
+            name=f"submit-{event_name}",
+            conditions=event_name,
             k8s=events.CreateOperation(
-                source=events.ResourceSource(resource=run), parameters=_trigger_parameters(event, adapter)
+                source=events.ResourceSource(resource=run), parameters=_trigger_parameters(event_name, adapter)
             ),
         ),
     )
 
 
-def _trigger_parameters(event: str, adapter: Adapter) -> list[events.TriggerParameter]:
+def _trigger_parameters(event_name: str, adapter: Adapter) -> list[events.TriggerParameter]:
     """Return the Sensor's trigger parameters, which copy values from the event into the new Workflow.
 
     They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
-    cluster_name = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
-    templates = run_metadata(cluster_name, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
+    cluster_name_template = _CLUSTER_FROM_LABEL if adapter.labelled else _CLUSTER_FROM_OWNER
+    templates = run_metadata(
+        cluster_name_template, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value
+    )
 
-    parameters = [_template_parameter(event, WORKFLOW_NAME_TEMPLATE, "metadata", "name")]
+    parameters = [_template_parameter(event_name, WORKFLOW_NAME_TEMPLATE, "metadata", "name")]
     for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):
         for key, template in entries.items():
             if "{{" in template:  # the Workflow has the constant ones already
-                parameters.append(_template_parameter(event, template, "metadata", section, key))
+                parameters.append(_template_parameter(event_name, template, "metadata", section, key))
     for index, argument in enumerate(TRIGGER_ARGUMENTS):
         destination = f"spec.arguments.parameters.{index}.value"
-        parameters.append(events.TriggerParameter(src=_argument_source(event, adapter, argument), dest=destination))
+        parameters.append(
+            events.TriggerParameter(src=_argument_source(event_name, adapter, argument), dest=destination)
+        )
     return parameters
 
 
-def _argument_source(event: str, adapter: Adapter, argument: str) -> events.ParameterSource:
+def _argument_source(event_name: str, adapter: Adapter, argument: str) -> events.ParameterSource:
     if argument == "clusterName" and not adapter.labelled:
-        return events.ParameterSource(dependency_name=event, data_template=_CLUSTER_FROM_OWNER)
-    return events.ParameterSource(dependency_name=event, data_key=ARGUMENT_EVENT_PATHS[argument])
+        return events.ParameterSource(dependency_name=event_name, data_template=_CLUSTER_FROM_OWNER)
+    return events.ParameterSource(dependency_name=event_name, data_key=ARGUMENT_EVENT_PATHS[argument])
 
 
-def _template_parameter(event: str, template: str, *path: str) -> events.TriggerParameter:
+def _template_parameter(event_name: str, template: str, *path: str) -> events.TriggerParameter:
     """Return a trigger parameter that stores the result of a Go template in the field at `path`.
 
     A dot within a key is escaped, because Argo Events would read it as a path separator.
     """
     dest = ".".join(key.replace(".", r"\.") for key in path)
-    return events.TriggerParameter(src=events.ParameterSource(dependency_name=event, data_template=template), dest=dest)
+    return events.TriggerParameter(
+        src=events.ParameterSource(dependency_name=event_name, data_template=template), dest=dest
+    )

@@ -1,7 +1,7 @@
 """The Talos API client for one cluster's real machines, which implements `guards.talos.ports.TalosMachines`.
 
 Each machine is queried at its own address without forwarding, so a response always describes the machine that sent it.
-If a query is lost, the machine counts as unresponsive. A reboot request is sent exactly once. asyncio is confined to
+If a query times out, the machine counts as unresponsive. A reboot request is sent exactly once. asyncio is confined to
 this package.
 
 A reboot takes three calls. `ask` returns each machine's status. `connect` takes one of those answers and opens a
@@ -62,7 +62,7 @@ class TalosClient:
         port: int = APID_PORT,
         stop: threading.Event | None = None,
     ) -> None:
-        self._file = talosconfig
+        self._talosconfig = talosconfig
         self._now = now
         self._limits = limits or TalosTimeouts()
         self._port = port
@@ -94,31 +94,33 @@ class TalosClient:
         async def require_same_boot(connection: Connection) -> None:
             hostname, boot_time = await query_hostname_and_boot_time(connection)
             if hostname != machine.hostname or boot_time != machine.boot_time:
-                raise NotConnected(_identity_mismatch(machine, hostname, boot_time))
+                raise NotConnected(_describe_identity_mismatch(machine, hostname, boot_time))
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
     def _channel(self, address: str, version: str, verify: IdentityCheck) -> "OpenChannel":
+        """Open a connection that passes `verify`. Raises NotConnected."""
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
             raise NotConnected(f"{address}: {error}") from error
 
         # Allow a reboot request more time than a query, because after a timeout its outcome would be unknown.
-        limits = replace(self._limits, call_seconds=self._limits.per_machine_seconds)
+        reboot_limits = replace(self._limits, call_seconds=self._limits.per_machine_seconds)
         return OpenChannel(
-            version, lambda: Connection(address, self._port, login.ssl_context, limits), verify, self._stop
+            version, lambda: Connection(address, self._port, login.ssl_context, reboot_limits), verify, self._stop
         )
 
     def _login(self) -> TalosLogin:
         """Load the credential. It is reread each time, because the kubelet renews the file."""
-        return load_talosconfig(self._file, self._now())
+        return load_talosconfig(self._talosconfig, self._now())
 
 
 class OpenChannel:
     """An open Talos API connection to a real machine, used to reboot it.
 
-    Its asyncio event loop runs only during method calls.
+    It owns an asyncio event loop, which runs only during method calls. The connection is created inside that loop by
+    `new_connection`. It must stay open between calls, so `close` exits it in place of an `async with` block.
     """
 
     def __init__(
@@ -155,8 +157,8 @@ class OpenChannel:
 
 def _supported_mode(mode: RebootMode, version: str) -> RebootMode:
     """Return the reboot mode to send. If Talos is too old for FORCE, a power cycle is the most thorough fallback."""
-    release = parse_minor_version(version)
-    too_old = release is not None and release < FIRST_VERSION_WITH_FORCE
+    minor_version = parse_minor_version(version)
+    too_old = minor_version is not None and minor_version < FIRST_VERSION_WITH_FORCE
     if mode is RebootMode.FORCE and too_old:
         return RebootMode.POWERCYCLE
     return mode
@@ -182,7 +184,7 @@ async def _open_and_verify(connection: Connection, verify: IdentityCheck) -> Non
     await verify(connection)
 
 
-def _identity_mismatch(machine: TalosAnswer, hostname: str, boot_time: int) -> str:
+def _describe_identity_mismatch(machine: TalosAnswer, hostname: str, boot_time: int) -> str:
     return (
         f"{machine.address}: {hostname}, booted at {boot_time}, answers here now, "
         f"expected {machine.hostname}, booted at {machine.boot_time}"

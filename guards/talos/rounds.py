@@ -17,7 +17,7 @@ from guards.talos.questions import query_etcd, query_machine
 
 T = TypeVar("T")
 
-_PRECEDENCE = (
+_REASON_PRECEDENCE = (
     NoAnswerReason.DENIED,
     NoAnswerReason.UNKNOWN_AUTHORITY,
     NoAnswerReason.BROKEN,
@@ -49,14 +49,14 @@ async def query_all_machines(
     """
     tasks = {}
     for target in targets:
-        query = _Query(target, targets, tls, port, limits)
+        query = _MachineQuery(target, targets, tls, port, limits)
         tasks[target.uid] = asyncio.create_task(query.run())
     if tasks:  # asyncio.wait rejects an empty collection
         await asyncio.wait(tasks.values(), timeout=limits.all_machines_seconds)  # does not wait for tasks that time out
 
     message = f"no complete response within {limits.all_machines_seconds:.3g} s, expected one from each machine"
-    timeout = FailedQuery(NoAnswerReason.UNREACHABLE, message)
-    timed_out = Responses(machine=timeout, etcd=timeout)
+    timeout_failure = FailedQuery(NoAnswerReason.UNREACHABLE, message)
+    timed_out = Responses(machine=timeout_failure, etcd=timeout_failure)
     responses = {}
     for uid, task in tasks.items():
         responses[uid] = task.result() if task.done() else timed_out
@@ -64,11 +64,11 @@ async def query_all_machines(
 
 
 @dataclass(frozen=True, slots=True)
-class _Query:
+class _MachineQuery:
     """The Talos API queries to one target machine, at each of its addresses."""
 
     target: TalosTarget
-    targets: Sequence[TalosTarget]
+    all_targets: Sequence[TalosTarget]
     """All machines that are being queried, to recognize a response from one of the others."""
     tls: SSLContext
     port: int
@@ -82,7 +82,7 @@ class _Query:
         """
         deadline = _loop_time() + self.limits.per_machine_seconds
         addresses = filter(is_ip, self.target.addresses)
-        tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]
+        tasks = [asyncio.create_task(self._query_address(address, deadline)) for address in addresses]
 
         from_other_machines: list[Responses] = []
         failures: list[FailedQuery] = []
@@ -107,35 +107,35 @@ class _Query:
         not_asked = _no_address_failure(self.target)
         return Responses(machine=not_asked, etcd=not_asked)
 
-    async def _ask_at(self, address: str, deadline: float) -> Responses:
+    async def _query_address(self, address: str, deadline: float) -> Responses:
         """Query the machine at one address, and then its etcd member if it is the expected control-plane machine."""
         async with Connection(address, self.port, self.tls, self.limits) as connection:
-            machine = await _result_or_failure(connection, deadline, self._open_and_ask(connection))
-            if isinstance(machine, FailedQuery):
-                failure = await _diagnose(connection, deadline, machine)
+            answer = await _result_or_failure(connection, deadline, self._open_and_query(connection))
+            if isinstance(answer, FailedQuery):
+                failure = await _diagnose(connection, deadline, answer)
                 return Responses(machine=failure, etcd=failure)
-            if not self._is_target(machine):
-                return Responses(machine, etcd=_wrong_machine_failure(machine, self.target))
+            if not self._is_target(answer):
+                return Responses(answer, etcd=_wrong_machine_failure(answer, self.target))
             if not self.target.is_control_plane:
                 no_etcd = FailedQuery(NoAnswerReason.NOT_ASKED, f"{address}: a worker, expected no etcd member")
-                return Responses(machine, no_etcd)
+                return Responses(answer, no_etcd)
 
             etcd = await _result_or_failure(connection, deadline, query_etcd(connection))
-            return Responses(machine, etcd)
+            return Responses(answer, etcd)
 
-    async def _open_and_ask(self, connection: Connection) -> TalosAnswer:
+    async def _open_and_query(self, connection: Connection) -> TalosAnswer:
         await connection.open()
         return await query_machine(connection)
 
-    def _is_target(self, machine: TalosAnswer) -> bool:
+    def _is_target(self, answer: TalosAnswer) -> bool:
         """Return whether a Talos API response came from the machine that was queried, and not from another machine.
 
         The hostname in the response must match the queried machine's Node name. If that machine has no Node yet, any
         hostname is accepted except another machine's Node name.
         """
         if self.target.node_name:
-            return is_same_host(machine.hostname, self.target.node_name)
-        return not any(is_same_host(machine.hostname, other.node_name) for other in self.targets if other.node_name)
+            return is_same_host(answer.hostname, self.target.node_name)
+        return not any(is_same_host(answer.hostname, other.node_name) for other in self.all_targets if other.node_name)
 
 
 async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
@@ -164,7 +164,7 @@ def _merge_failures(failures: Sequence[FailedQuery]) -> FailedQuery:
 
     It keeps all their messages and the most informative reason, such as DENIED over UNREACHABLE.
     """
-    ordered = sorted(failures, key=lambda failure: _PRECEDENCE.index(failure.reason))
+    ordered = sorted(failures, key=lambda failure: _REASON_PRECEDENCE.index(failure.reason))
     return FailedQuery(ordered[0].reason, "; ".join(failure.message for failure in ordered))
 
 
@@ -172,9 +172,9 @@ def _loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _wrong_machine_failure(machine: TalosAnswer, target: TalosTarget) -> FailedQuery:
+def _wrong_machine_failure(answer: TalosAnswer, target: TalosTarget) -> FailedQuery:
     expected = target.node_name or "a machine that is not another Node"
-    message = f"{machine.address}: {machine.hostname} answers here, expected {expected}"
+    message = f"{answer.address}: {answer.hostname} answers here, expected {expected}"
     return FailedQuery(NoAnswerReason.BROKEN, message)
 
 

@@ -103,10 +103,10 @@ class Talosctl:
             )
 
         # Drop patches from the end until the error changes. The last one dropped has caused it.
-        culprit = len(patches) - 1
-        while culprit >= 0 and self._validation_error(base, patches[:culprit]) == message:
-            culprit -= 1
-        return PatchRejection(culprit, message)
+        patch_index = len(patches) - 1
+        while patch_index >= 0 and self._validation_error(base, patches[:patch_index]) == message:
+            patch_index -= 1
+        return PatchRejection(patch_index, message)
 
     def knows_all_keys(self, document: str) -> bool:
         """Return whether talosctl recognizes every key in a Talos config document. Invalid values are ignored."""
@@ -116,26 +116,27 @@ class Talosctl:
     def _base_file(self, base: BaseConfig) -> str:
         """Return the name of the file with the unpatched configuration, which is created on first use."""
         if base not in self._base_files:
-            name = f"base-{len(self._base_files)}.yaml"
+            file_name = f"base-{len(self._base_files)}.yaml"
             if base.config_text:
-                self._write(name, base.config_text)
+                self._write(file_name, base.config_text)
             else:
-                self._generate(base, name)
-            self._base_files[base] = name
+                self._generate_config(base, file_name)
+            self._base_files[base] = file_name
         return self._base_files[base]
 
-    def _generate(self, base: BaseConfig, name: str) -> None:
-        """Generate a machine configuration with throwaway secrets, and write it to the file `name`."""
+    def _generate_config(self, base: BaseConfig, file_name: str) -> None:
+        """Generate a machine configuration with throwaway secrets, and write it to the file `file_name`."""
         if not (self._folder / "secrets.yaml").exists():
             # Use the secrets of v1.5, because newer ones include an RSA key that takes a second to generate.
             self._check_output("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
 
         flags = ["--with-secrets", "secrets.yaml", "--talos-version", base.talos_version]
-        flags += ["--output-types", base.machine_type, "--output", name]
+        flags += ["--output-types", base.machine_type, "--output", file_name]
         flags += ["--with-docs=false", "--with-examples=false"]
         flags += ["--install-disk=", "--install-image="]  # the bootstrap provider generates neither
         if base.kubernetes_version:
             flags.append(f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}")
+        # The cluster's name and endpoint are placeholders.
         self._check_output("gen", "config", "validation", "https://127.0.0.1:6443", *flags)
 
     def _validation_error(self, base: BaseConfig, patches: Sequence[str]) -> str:
@@ -185,12 +186,12 @@ class Talosctl:
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run talosctl in the temporary folder, without access to the user's talosconfig."""
-        without_credentials = {"HOME": str(self._folder), "TALOSCONFIG": str(self._folder / "talosconfig")}
+        isolated_env = {"HOME": str(self._folder), "TALOSCONFIG": str(self._folder / "talosconfig")}
         try:
             return subprocess.run(  # noqa: S603 - no shell; patches are passed as files
                 [self._program, *arguments],
                 cwd=self._folder,
-                env=os.environ | without_credentials,
+                env=os.environ | isolated_env,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 encoding="utf-8",
@@ -209,7 +210,11 @@ def _error_output(process: subprocess.CompletedProcess[str]) -> str:
 
 
 def _without_disk_errors(message: str) -> str:
-    """Return the errors other than a missing install disk, without the headings that count them."""
+    """Drop the errors about a missing install disk, which Sidero may add later. Return "" if no others remain.
+
+    talosctl lists validation errors as bullets under a heading such as `2 errors occurred:`, which is dropped too.
+    A message without that heading is returned unchanged.
+    """
     first_line, _, _ = message.partition("\n")
     if not _ERROR_COUNT_HEADING.match(first_line):
         return message

@@ -37,17 +37,17 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
             pods_by_owner.setdefault(owner, []).append(pod)
 
     # During an update, a Deployment has pods of two ReplicaSets, but it must be recorded only once.
-    by_name: dict[str, Workload] = {}
+    workloads_by_name: dict[str, Workload] = {}
     for pods in pods_by_owner.values():
         workload = _build_workload(view, node, pods)
         if workload is None:
             continue
         name = str(workload)
-        if name in by_name:
-            workload = _merge_needs(workload, by_name[name])
-        by_name[name] = workload
+        if name in workloads_by_name:
+            workload = _merge_requirements(workload, workloads_by_name[name])
+        workloads_by_name[name] = workload
 
-    workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
+    workloads = sorted(workloads_by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
     return WorkloadBaseline(
         node_name=node_name,
         hostname=node.labels.get(HOSTNAME_LABEL, ""),
@@ -68,59 +68,65 @@ def _is_reliably_ready(pod: Pod) -> bool:
 
 def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod]) -> Workload | None:
     """Return what is expected of the owner of these pods, or None if nothing is."""
-    needs = NodeRequirements()
+    requirements = NodeRequirements()
     for pod in pods:
-        needs |= pod.node_requirements
+        requirements |= pod.node_requirements
 
-    # Prefer a long-running pod to one that only does a job.
+    # One pod represents the owner: a long-running one, if there is any.
     pod = max(pods, key=lambda pod: pod.is_recreated_on_eviction)
-    owner = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
-    owner = _with_needs(owner, needs, node)
+    workload = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
+    workload = _with_requirements(workload, requirements, node)
     if not pod.is_recreated_on_eviction:
         # A pod such as a Job's need not come back, but its next run needs the same labels and resources.
-        if owner.required_node_labels or owner.extended_resource_names:
-            return owner
+        if workload.required_node_labels or workload.extended_resource_names:
+            return workload
         return None
 
-    kind, name = controller_of(pod)
-    if kind in CONTROLLER_KINDS:
-        controller = view.controller(kind, pod.namespace, name)
+    # The controller can differ from the direct owner: for the pod of a ReplicaSet, it is the Deployment.
+    controller_kind, controller_name = controller_of(pod)
+    if controller_kind in CONTROLLER_KINDS:
+        controller = view.controller(controller_kind, pod.namespace, controller_name)
         if controller and controller.owns(pod):
-            return _build_controller_workload(view, node, controller, needs)
+            return _build_controller_workload(view, node, controller, requirements)
     if pod.owner_kind in CONTROLLER_KINDS:
         return None  # its controller has been deleted
 
     # The run cannot read any other kind of owner, such as an operator's resource, so it counts the pods.
     selector = _owner_selector(pod)
-    peers = pods_of_owner(view, owner.kind, owner.namespace, owner.name, selector)
-    ready = sum(map(_is_reliably_ready, peers))
-    return replace(owner, required_ready_count=ready, previously_broken_count=len(peers) - ready, pod_selector=selector)
+    owned_pods = pods_of_owner(view, workload.kind, workload.namespace, workload.name, selector)
+    ready_count = sum(map(_is_reliably_ready, owned_pods))
+    return replace(
+        workload,
+        required_ready_count=ready_count,
+        previously_broken_count=len(owned_pods) - ready_count,
+        pod_selector=selector,
+    )
 
 
 def _build_controller_workload(
-    view: WorkloadView, node: NodeCapabilities, controller: Controller, needs: NodeRequirements
+    view: WorkloadView, node: NodeCapabilities, controller: Controller, requirements: NodeRequirements
 ) -> Workload:
     """Return the baseline entry for a DaemonSet, Deployment or StatefulSet."""
     if controller.kind == DAEMON_SET:
         # Kubernetes replaces the node affinity of a DaemonSet's pod, so only the template has the original.
-        needs |= controller.node_requirements
+        requirements |= controller.node_requirements
         selects_by_name = controller.node_requirements.selects_node_by_name(node.name)
-        is_for_this_node_only = selects_by_name or _is_tied_to_node(node, needs)
-        ready = 0 if is_for_this_node_only else 1  # the number of its pods that the successor must have
-        broken = 0
+        is_for_this_node_only = selects_by_name or _is_tied_to_node(node, requirements)
+        required_count = 0 if is_for_this_node_only else 1  # the number of its pods that the successor must have
+        broken_count = 0
     else:
-        ready = _count_working_replicas(view, node, controller)
-        broken = max(controller.replicas - ready, 0)
+        required_count = _count_working_replicas(view, node, controller)
+        broken_count = max(controller.replicas - required_count, 0)
 
     workload = Workload(
         kind=controller.kind,
         namespace=controller.namespace,
         name=controller.name,
-        required_ready_count=ready,
-        previously_broken_count=broken,
+        required_ready_count=required_count,
+        previously_broken_count=broken_count,
         node_selection_hash=controller.scheduling_digest,
     )
-    return _with_needs(workload, needs, node)
+    return _with_requirements(workload, requirements, node)
 
 
 def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controller: Controller) -> int:
@@ -129,47 +135,47 @@ def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controll
     The controller's status counts a pod as Ready between two crashes, so such pods are subtracted. For a large
     workload, only the pods on this Node are examined.
     """
-    if 1 < controller.replicas <= MAX_REPLICAS_TO_LIST:
+    if 1 < controller.replicas <= MAX_REPLICAS_TO_LIST:  # a single replica is on this Node anyway
         pods = pods_of_controller(view, controller)
     else:
         pods = pods_of_controller_on(view, controller, node.name)
 
-    ready = controller.ready_replicas
+    ready_count = controller.ready_replicas
     for pod in pods:
         is_reported_ready = pod.ready_duration is not None
         if is_reported_ready and not _is_reliably_ready(pod):
-            ready -= 1
-    ready = min(ready, controller.replicas)  # the extra pods of a rolling update need not come back
-    return max(ready, 1)  # the pod on this Node works, even if the status lags
+            ready_count -= 1
+    ready_count = min(ready_count, controller.replicas)  # the extra pods of a rolling update need not come back
+    return max(ready_count, 1)  # the pod on this Node works, even if the status lags
 
 
-def _is_tied_to_node(node: NodeCapabilities, needs: NodeRequirements) -> bool:
-    """Return whether these needs select the Node by a value that its successor is not expected to have."""
-    for requirement in needs.labels:
-        requires_value = "=" in requirement
-        if requires_value and node.has_label(requirement) and node.is_volatile_label(label_key(requirement)):
+def _is_tied_to_node(node: NodeCapabilities, requirements: NodeRequirements) -> bool:
+    """Return whether a required label has a value that the Node's successor is not expected to have."""
+    for label in requirements.labels:
+        requires_value = "=" in label  # a required label is written as `key` or `key=value`
+        if requires_value and node.has_label(label) and node.is_volatile_label(label_key(label)):
             return True
     return False
 
 
-def _with_needs(workload: Workload, needs: NodeRequirements, node: NodeCapabilities) -> Workload:
+def _with_requirements(workload: Workload, requirements: NodeRequirements, node: NodeCapabilities) -> Workload:
     """Return the workload with the labels and resources that it needs and that the Node has.
 
     If a label's value changes with every replacement, as a serial number does, only its key is recorded.
     """
     labels = set()
-    for requirement in needs.labels:
-        key = label_key(requirement)
-        if key != HOSTNAME_LABEL and node.has_label(requirement):
-            labels.add(key if node.is_volatile_label(key) else requirement)
+    for label in requirements.labels:
+        key = label_key(label)
+        if key != HOSTNAME_LABEL and node.has_label(label):
+            labels.add(key if node.is_volatile_label(key) else label)
 
-    resources = needs.resource_names & node.resource_names
+    resources = requirements.resource_names & node.resource_names
     return replace(
         workload, required_node_labels=tuple(sorted(labels)), extended_resource_names=tuple(sorted(resources))
     )
 
 
-def _merge_needs(workload: Workload, other: Workload) -> Workload:
+def _merge_requirements(workload: Workload, other: Workload) -> Workload:
     """Return the workload with the labels and resources of both entries."""
     labels = sorted({*workload.required_node_labels, *other.required_node_labels})
     resources = sorted({*workload.extended_resource_names, *other.extended_resource_names})

@@ -4,7 +4,7 @@ There are three kinds of regression: a DaemonSet has no working pod on the new N
 pods than before, or the new Node lacks a label or resource that a workload needs.
 
 A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
-StatefulSet as it is now.
+StatefulSet as it is now. The *successor* is the new Node.
 
 `find_regressions` takes each workload through these steps (`_check_workload`):
 
@@ -43,6 +43,7 @@ class _Context:
     policy: VolumePolicy
 
     def waives(self, name: str) -> bool:
+        """Return whether the user accepts the regression with this name, such as `NAMESPACE/NAME` or `label/KEY`."""
         return is_waived(self.policy.waivers, "workload", name)
 
 
@@ -80,14 +81,14 @@ def _check_workload(context: _Context, workload: Workload) -> Iterator[Regressio
         candidates += _find_renamed_controllers(context, workload)
 
     for candidate in candidates:
-        yield from _check_node_requirements(context, workload, _current_needs(context, candidate))
+        yield from _check_node_requirements(context, workload, _current_requirements(context, candidate))
         if candidate.kind == DAEMON_SET:
             yield from _check_daemon_set(context, workload, candidate)
         else:
             yield from _check_replicas(context, workload, candidate)
 
 
-def _must_run_again(workload: Workload) -> bool:
+def _expects_ready_pods(workload: Workload) -> bool:
     """Return whether the baseline expects Ready pods. It expects none of a Job, or of a DaemonSet for one Node."""
     return bool(workload.required_ready_count)
 
@@ -97,7 +98,7 @@ def _is_for_old_node_only(context: _Context, workload: Workload, controller: Con
 
     Some operators create one DaemonSet per Node or kernel version, and keep the old one beside the new one.
     """
-    return not _must_run_again(workload) and not _daemon_pods(context, controller)
+    return not _expects_ready_pods(workload) and not _daemon_pods(context, controller)
 
 
 def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Controller]:
@@ -114,7 +115,7 @@ def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Control
     if pods:
         yield messages.broken_pod_regression(daemon_set, "does not work on the new Node", pods[0], claims=[])
         return
-    if not _must_run_again(workload):
+    if not _expects_ready_pods(workload):
         return  # it was meant for the old Node alone
     has_new_placement = daemon_set.scheduling_digest != workload.node_selection_hash
     if has_new_placement and daemon_set.has_all_pods:
@@ -145,29 +146,29 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
     """Yield a regression if a Deployment or StatefulSet has fewer working pods than in the baseline."""
     # After a scale-down, the pods that were broken already may be among those that remain.
     # If 4 of 5 pods worked and `replicas` is now 3, the broken pod may be one of the 3, so only 2 must work.
-    healthy_replicas = max(controller.replicas - workload.previously_broken_count, 1)
-    expected = min(workload.required_ready_count, controller.replicas, healthy_replicas)
+    required_after_scale_down = max(controller.replicas - workload.previously_broken_count, 1)
+    expected_count = min(workload.required_ready_count, controller.replicas, required_after_scale_down)
 
-    ready = controller.ready_replicas
+    ready_count = controller.ready_replicas
     for pod in pods_of_controller_on(context.view, controller, context.successor.name):
         is_reported_ready = pod.ready_duration is not None
         if is_reported_ready and not pod.is_healthy:
-            ready = max(ready - 1, 0)  # the status counts a pod between two crashes as Ready
+            ready_count = max(ready_count - 1, 0)  # the status counts a pod between two crashes as Ready
 
-    if ready >= expected:
+    if ready_count >= expected_count:
         return
 
-    problem = messages.describe_ready_count(ready, expected)
-    broken = [pod for pod in pods_of_controller(context.view, controller) if not pod.is_healthy]
-    if broken:
-        yield _report_broken_pod(context, controller, problem, broken)
+    problem = messages.describe_ready_count(ready_count, expected_count)
+    broken_pods = [pod for pod in pods_of_controller(context.view, controller) if not pod.is_healthy]
+    if broken_pods:
+        yield _report_broken_pod(context, controller, problem, broken_pods)
     else:
         yield messages.missing_replica_regression(controller, problem)
 
 
 def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of an owner that the run knows only by its pods, such as a Job or a custom resource."""
-    if not _must_run_again(workload):
+    if not _expects_ready_pods(workload):
         # A Job may have finished, but its next run needs the same labels and resources.
         recorded = NodeRequirements(
             mandatory_labels=frozenset(workload.required_node_labels),
@@ -178,27 +179,29 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
 
     pods = pods_of_owner(context.view, workload.kind, workload.namespace, workload.name, workload.pod_selector)
     yield from _check_node_requirements(context, workload, [pod.node_requirements for pod in pods])
-    broken = [pod for pod in pods if not pod.is_healthy]
-    ready = len(pods) - len(broken)
+    broken_pods = [pod for pod in pods if not pod.is_healthy]
+    ready_count = len(pods) - len(broken_pods)
 
     # The owner's desired replicas are unknown. If fewer pods are Ready but no more are broken, assume a scale-down.
-    if ready < workload.required_ready_count and len(broken) > workload.previously_broken_count:
+    if ready_count < workload.required_ready_count and len(broken_pods) > workload.previously_broken_count:
         yield _report_broken_pod(
-            context, workload, messages.describe_ready_count(ready, workload.required_ready_count), broken
+            context, workload, messages.describe_ready_count(ready_count, workload.required_ready_count), broken_pods
         )
 
 
-def _report_broken_pod(context: _Context, owner: Workload | Controller, problem: str, broken: list[Pod]) -> Regression:
+def _report_broken_pod(
+    context: _Context, owner: Workload | Controller, problem: str, broken_pods: list[Pod]
+) -> Regression:
     """Name the pod that the replacement has most likely broken: one on the successor, or else an unscheduled one."""
-    on_successor = [pod for pod in broken if pod.node_name == context.successor.name]
-    unscheduled = [pod for pod in broken if not pod.node_name]
-    suspects = on_successor or unscheduled or broken
+    on_successor = [pod for pod in broken_pods if pod.node_name == context.successor.name]
+    unscheduled = [pod for pod in broken_pods if not pod.node_name]
+    suspects = on_successor or unscheduled or broken_pods
     pod = min(suspects, key=lambda pod: pod.name)
     claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
     return messages.broken_pod_regression(owner, problem, pod, claims)
 
 
-def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
+def _current_requirements(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
     """Yield the requirements of the pod template, and then of each pod, since an admission webhook may add some."""
     yield controller.node_requirements
     # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
@@ -208,7 +211,7 @@ def _current_needs(context: _Context, controller: Controller) -> Iterator[NodeRe
 
 
 def _check_node_requirements(
-    context: _Context, workload: Workload, current_needs: Iterable[NodeRequirements]
+    context: _Context, workload: Workload, current_requirements: Iterable[NodeRequirements]
 ) -> Iterator[Regression]:
     """Yield a regression for each recorded label or resource that the successor lacks and the workload still needs."""
     lost_labels = [label for label in workload.required_node_labels if not context.successor.has_label(label)]
@@ -216,17 +219,17 @@ def _check_node_requirements(
         resource for resource in workload.extended_resource_names if resource not in context.successor.resource_names
     ]
     if not lost_labels and not lost_resources:
-        return  # this saves the request for the current needs
+        return  # `current_requirements` can be lazy, so this saves an API request
 
-    unmet_keys: set[str] = set()
-    requested: set[str] = set()
-    for needs in current_needs:
-        unmet_keys |= needs.missing_label_keys(context.successor)
-        requested |= needs.resource_names
+    missing_label_keys: set[str] = set()
+    requested_resources: set[str] = set()
+    for requirements in current_requirements:
+        missing_label_keys |= requirements.missing_label_keys(context.successor)
+        requested_resources |= requirements.resource_names
 
     for label in lost_labels:
-        if label_key(label) in unmet_keys:
+        if label_key(label) in missing_label_keys:
             yield messages.lost_label_regression(workload, context.successor, label)
     for resource in lost_resources:
-        if resource in requested:
+        if resource in requested_resources:
             yield messages.lost_resource_regression(workload, context.successor, resource)

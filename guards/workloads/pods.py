@@ -46,7 +46,7 @@ class Pod:
     node_name: str
     labels: Mapping[str, str]
     owner_kind: str
-    """In the form of `Workload.kind`. A pod without a controller is its own owner, of kind `Pod`."""
+    """Such as `ReplicaSet` or `Rollout.argoproj.io`. A pod without a controller is its own owner, of kind `Pod`."""
     owner_name: str
     is_recreated_on_eviction: bool
     """Whether it is meant to keep running, and its owner creates another one after an eviction."""
@@ -78,11 +78,11 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     ready_since = get_time(ready_condition, "lastTransitionTime") if is_ready else None
 
     containers = _container_statuses(pod)
-    works = is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers)
+    is_healthy = is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers)
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
     is_being_set_up = waiting_reasons.issubset({"ContainerCreating", "PodInitializing"})
     volumes = get_list(pod, "spec", "volumes")
-    claims = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes)
+    claim_names = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes)
     return Pod(
         namespace=require_str(pod, "metadata", "namespace"),
         name=name,
@@ -92,12 +92,12 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         owner_name=owner_name,
         is_recreated_on_eviction=is_recreated,
         has_ended=has_ended,
-        is_healthy=works,
+        is_healthy=is_healthy,
         ready_duration=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and is_being_set_up,
         unhealthy_reason=_explain_status(pod, now),
         node_requirements=read_node_requirements(get_dict(pod, "spec")),
-        claim_names=tuple(filter(None, claims)),
+        claim_names=tuple(filter(None, claim_names)),
     )
 
 
@@ -137,9 +137,9 @@ def _qualified_kind(owner: Object) -> str:
     return kind if group in ("", "apps", "batch") else f"{kind}.{group}"
 
 
-def _find_condition(pod: Object, name: str) -> Object:
+def _find_condition(pod: Object, condition_type: str) -> Object:
     for condition in get_list(pod, "status", "conditions"):
-        if get_str(condition, "type") == name:
+        if get_str(condition, "type") == condition_type:
             return condition
     return {}
 
@@ -149,11 +149,15 @@ def _container_statuses(pod: Object) -> list[Object]:
 
 
 def _is_crash_looping(container: Object, now: datetime) -> bool:
-    """Return whether a running container has just crashed, or did so repeatedly and has not outlasted its last run."""
+    """Return whether a container that is running now is likely to crash again.
+
+    That applies only if its previous run was short. After its first few restarts, it is suspect for a fixed period.
+    After more, it is suspect until it has run clearly longer than it did the last time.
+    """
     started_at = get_time(container, "state", "running", "startedAt")
     last_start = get_time(container, "lastState", "terminated", "startedAt")
     last_end = get_time(container, "lastState", "terminated", "finishedAt")
-    if not (started_at and last_start and last_end):
+    if not (started_at and last_start and last_end):  # it is not running, or has never restarted
         return False
 
     last_uptime = last_end - last_start

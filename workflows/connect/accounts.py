@@ -1,4 +1,8 @@
-"""The ServiceAccounts that the config file needs in a workload cluster, and their rights."""
+"""The ServiceAccounts that runs need in a workload cluster, and their RBAC rules, which are called *grants*.
+
+They follow from the `Site`, the content of rollout.yaml. Only a cluster in enforce mode (`site.enforces`) gets grants
+for hooks and preconditions.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -48,34 +52,17 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     """
     grants_by_secret: dict[str, list[AccessRule]] = {}
     for entry in cluster_storage_entries(site, cluster):
-        secret = storage_secret_name(entry.kind)
+        secret_name = storage_secret_name(entry.kind)
         write_grants = load_storage_profile(entry).write_access_rules
-        grants_by_secret.setdefault(secret, []).extend(write_grants)
+        grants_by_secret.setdefault(secret_name, []).extend(write_grants)
     if site.enforces(cluster):
         grants_by_secret |= _hook_grants(site, cluster)
 
     accounts = [Account(READER_ACCOUNT, KUBECONFIGS_SECRET, _distinct(_reader_grants(site, cluster)))]
-    for secret, grants in grants_by_secret.items():
-        if grants:
-            accounts.append(Account(name=secret, kubeconfig_secret_name=secret, grants=_distinct(grants)))
+    for secret_name, grants in grants_by_secret.items():
+        if grants:  # such an account is named after its Secret
+            accounts.append(Account(name=secret_name, kubeconfig_secret_name=secret_name, grants=_distinct(grants)))
     return tuple(accounts)
-
-
-def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
-    """Return the rights of each hook that runs for this cluster, by the name of its Secret."""
-    hooks_json = hooks_parameter(site, cluster)
-    all_pools = parse_hooks(hooks_json).keys()
-    grants_by_secret = {}
-    for phase in Phase:
-        names = select_hook_names(hooks_json, phase, all_pools)
-        for hook in site.hooks_in(phase):
-            if hook.name not in names:
-                continue
-            grants: list[AccessRule] = []
-            for rule in hook.workload_rules:
-                grants += rule.grants()
-            grants_by_secret[hook_kubeconfig_secret_name(phase, hook)] = grants
-    return grants_by_secret
 
 
 def describe_grant(grant: AccessRule) -> str:
@@ -88,14 +75,32 @@ def describe_grant(grant: AccessRule) -> str:
     return f"{verbs} {resources}{names} in {location}"
 
 
+def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
+    """Return the grants of each hook that runs for this cluster, by the name of its Secret."""
+    # Use the JSON parameter that tells a run each pool's hooks, so that the accounts match what will run.
+    hooks_json = hooks_parameter(site, cluster)
+    all_pools = parse_hooks(hooks_json).keys()
+    grants_by_secret = {}
+    for phase in Phase:
+        active_hook_names = select_hook_names(hooks_json, phase, all_pools)
+        for hook in site.hooks_in(phase):
+            if hook.name not in active_hook_names:
+                continue
+            grants: list[AccessRule] = []
+            for rule in hook.workload_rules:
+                grants += rule.grants()
+            grants_by_secret[hook_kubeconfig_secret_name(phase, hook)] = grants
+    return grants_by_secret
+
+
 def _distinct(grants: Iterable[AccessRule]) -> tuple[AccessRule, ...]:
     return tuple(dict.fromkeys(grants))
 
 
 def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
-    """Yield the rights of the read-only account.
+    """Yield the grants of the read-only account.
 
-    A check or precondition that names a Secret of its own uses the user's credentials, and needs no rights here.
+    A check or precondition that names a Secret of its own uses the user's credentials, and needs no grants here.
     """
     yield from HEARTBEAT_ACCESS
     for check in collect_cluster_checks(site, cluster):

@@ -70,15 +70,17 @@ class Connector:
         """Read what `connect` would change. Raises `CommandError` if it would refuse."""
         management = self.workload_cluster.management_client
         _require_namespaces(management, {self.runs_namespace}, where="the management cluster, for argo.namespace")
-        secrets = [account.kubeconfig_secret_name for account in accounts]
-        store = self._read_store(secrets)
+        secret_names = [account.kubeconfig_secret_name for account in accounts]
+        store = self._read_store(secret_names)
 
         namespaces: set[str] = set()
         for account in accounts:
             namespaces.update(grant.namespace for grant in account.grants if grant.namespace)
         _require_namespaces(client, namespaces, f"cluster {self.workload_cluster}, where the config file needs rights")
-        if store_only:
-            return ConnectPreview(store, desired_objects=[], live_objects={}, warnings=list(store.warnings(secrets)))
+        if store_only:  # with no desired or live objects, `connect` changes no objects in the workload cluster
+            return ConnectPreview(
+                store, desired_objects=[], live_objects={}, warnings=list(store.warnings(secret_names))
+            )
 
         desired = objects.build_account_objects(accounts)
         live = _read_account_objects(client, desired)
@@ -86,28 +88,28 @@ class Connector:
         warnings = list(objects.admin_warnings(accounts, live))
         if self.may_lack_hooks:
             warnings += _removal_warnings(desired, live)
-        warnings += store.warnings(secrets)
+        warnings += store.warnings(secret_names)
         return ConnectPreview(store, desired, live, warnings)
 
     def connect(self, client: Client, accounts: tuple[Account, ...], server: str | None, *, store_only: bool) -> str:
         """Create the accounts, test them, and store their kubeconfigs. Return the API server URL in the kubeconfigs."""
         preview = self.preview_changes(client, accounts, store_only=store_only)
         # An address that the operator chose, now or earlier, is remembered. The default is not.
-        chosen_server = server or preview.store.stored_server_url()
-        server = chosen_server or self.workload_cluster.endpoint()
+        server_to_remember = server or preview.store.stored_server_url()
+        server = server_to_remember or self.workload_cluster.endpoint()
         if preview.warnings:
             self.confirm(preview.warnings)
         self._apply(client, objects.plan_upserts(preview.desired_objects, preview.live_objects))
 
-        kubeconfigs, why_unreachable = self._build_tested_kubeconfigs(client, accounts, server)
+        kubeconfigs, connection_error = self._build_tested_kubeconfigs(client, accounts, server)
 
         # The old accounts go last, so that a failure leaves no stored kubeconfig without its account.
-        store_writes = preview.store.plan_writes(kubeconfigs, chosen_server)
+        store_writes = preview.store.plan_writes(kubeconfigs, server_to_remember)
         self._apply(self.workload_cluster.management_client, store_writes, cluster="management")
         self._apply(client, objects.plan_deletions(preview.desired_objects, preview.live_objects))
-        if why_unreachable:
+        if connection_error:
             self.report_progress(
-                f"warning: {server} does not answer this machine ({why_unreachable}). "
+                f"warning: {server} does not answer this machine ({connection_error}). "
                 "Runs wait unless their pods reach it; to store another address, pass --server URL"
             )
         return server
@@ -131,19 +133,20 @@ class Connector:
     ) -> tuple[dict[str, bytes], str]:
         """Return the kubeconfigs by Secret name, and the connection error of `server`, if any.
 
-        Perhaps only the pods can reach `server`. The tokens are then tested at the address of `client`.
+        The error is "" if `server` answers. It may be reachable only from the pods, so an error is not fatal: the
+        tokens are then tested at the address of `client`.
         """
         kubeconfigs = {}
-        why_unreachable = ""
+        connection_error = ""
         for account in accounts:
             credential = proof.read_credential(client, account.name)
             kubeconfig = credential.to_kubeconfig(self.workload_cluster.name, server)
-            if not why_unreachable:  # each further attempt would wait for the same timeout
-                why_unreachable = proof.try_kubeconfig(account, kubeconfig)
-            if why_unreachable:
+            if not connection_error:  # each further attempt would wait for the same timeout
+                connection_error = proof.try_kubeconfig(account, kubeconfig)
+            if connection_error:
                 proof.try_at_operator_address(client, account, credential)
             kubeconfigs[account.kubeconfig_secret_name] = kubeconfig
-        return kubeconfigs, why_unreachable
+        return kubeconfigs, connection_error
 
     def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
         refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
@@ -156,6 +159,7 @@ class Connector:
         )
 
     def _apply(self, client: Client, writes: Iterable[WriteRequest], cluster: str = "workload") -> None:
+        """Send and report each write. `cluster` only names the cluster in the progress messages."""
         for write in writes:
             with _explain_failure(write):
                 _send(client, write)
@@ -213,7 +217,8 @@ def _read_objects(
 ) -> dict[ObjectRef, Object]:
     """Return the objects that have the label, and those at `refs`.
 
-    Only roles and bindings are listed beyond `namespace`.
+    Roles and bindings are listed in all namespaces, and other kinds only in `namespace`. `refs` are read by name,
+    because an object that someone else has created may lack the label.
     """
     live: dict[ObjectRef, Object] = {}
     for kind in kinds:

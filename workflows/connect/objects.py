@@ -1,4 +1,4 @@
-"""The objects that make up the accounts in a workload cluster, and the writes that bring them about. No I/O.
+"""Build the objects of the `connect` command's accounts, and plan the writes to the workload cluster. No I/O.
 
 An account consists of a ServiceAccount, a token Secret, and a role with its binding for each namespace. The functions
 compare the desired objects, which the config file needs, with the `live` ones in the cluster.
@@ -103,6 +103,7 @@ def _account_objects(account: Account) -> Iterator[Object]:
 
 
 def _role_kind(namespace: str) -> str:
+    """Return the kind of role for a grant. An empty namespace means the whole cluster."""
     return "Role" if namespace else "ClusterRole"
 
 
@@ -122,27 +123,27 @@ def find_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) 
 def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[WriteRequest]:
     """Yield the writes that create or update the desired objects. The caller has checked that `connect` owns them."""
     for manifest in desired:
-        body = with_labels(manifest, {MANAGED_BY: CONNECT_MANAGER})
-        current = live.get(object_ref(body))
-        if current is None:
-            yield WriteRequest("create", body)
-        elif current.get("roleRef") != body.get("roleRef") or "aggregationRule" in current:
+        desired_object = with_labels(manifest, {MANAGED_BY: CONNECT_MANAGER})
+        live_object = live.get(object_ref(desired_object))
+        if live_object is None:
+            yield WriteRequest("create", desired_object)
+        elif live_object.get("roleRef") != desired_object.get("roleRef") or "aggregationRule" in live_object:
             # A roleRef is immutable, and Kubernetes overwrites the rules of an aggregated role.
-            yield WriteRequest("delete", current)
-            yield WriteRequest("create", body)
+            yield WriteRequest("delete", live_object)
+            yield WriteRequest("create", desired_object)
         else:
             # Keep the live metadata, which has the resourceVersion and other tools' labels.
-            content = {key: value for key, value in body.items() if key != "metadata"}
-            updated = with_labels(current | content, body["metadata"]["labels"])
-            if updated != current:
+            desired_fields = {key: value for key, value in desired_object.items() if key != "metadata"}
+            updated = with_labels(live_object | desired_fields, desired_object["metadata"]["labels"])
+            if updated != live_object:
                 yield WriteRequest("update", updated)
 
 
 def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[WriteRequest]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
     desired_refs = {object_ref(manifest) for manifest in desired}
-    unwanted = [ref for ref in live if ref not in desired_refs]
-    to_delete = [ref for ref in unwanted if is_managed_by_connect(live[ref])]
+    obsolete_refs = [ref for ref in live if ref not in desired_refs]
+    to_delete = [ref for ref in obsolete_refs if is_managed_by_connect(live[ref])]
 
     creation_order = list(ACCOUNT_KINDS)
     to_delete.sort(key=lambda ref: creation_order.index(ref.kind), reverse=True)
@@ -150,7 +151,7 @@ def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) 
 
 
 def admin_warnings(accounts: Iterable[Account], live: Mapping[ObjectRef, Object]) -> Iterator[str]:
-    """Yield a warning for each rule that amounts to admin and that its account does not hold yet."""
+    """Yield a warning for each new grant with which an account could gain admin rights."""
     for account in accounts:
         for grant in account.grants:
             reason = explain_admin_risk(grant)

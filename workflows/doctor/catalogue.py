@@ -1,6 +1,10 @@
 """The list of all `doctor` checks.
 
-The `doctor` command runs them, and the table in docs/rules.md is generated from the list.
+The `doctor` command runs them, and the table in docs/rules.md is generated from the list. Each check takes the
+`DoctorFacts` that were read from the cluster, and yields rows for the report.
+
+The *gate* is the admission policy that blocks a machine's removal until a run permits it. A cluster in enforce mode has
+one, and a cluster in watch mode does not.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -81,7 +85,7 @@ class DoctorCheck:
     is_prerequisite: bool = False
     """Whether the requirement must be met before an installation, so that `init` and `install` check it too.
 
-    Such a check may only use the stored objects, because no probe has been sent and no permission reviewed by then.
+    Such a check may use only the cluster's objects. The results of gate probes and access reviews do not exist yet.
     """
     evaluate_prerequisite: Callable[[DoctorFacts], Iterator[ResultRow]] | None = None
     """The function to run before an installation, if only a part of the requirement is a prerequisite."""
@@ -112,7 +116,7 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _check_gate_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that the gate holds each enforced cluster's provider, and warn of old providers in watch mode."""
     watch_mode_rows = list(provider_gaps.check_watch_mode_providers(facts))
-    # Without an enforced cluster this check says "not needed", which would contradict a warning.
+    # Without an enforced cluster `check_enforced` reports "not needed", so skip it if there is a warning to show.
     if facts.site.enforced or not watch_mode_rows:
         check_enforced = gate.for_enforced_clusters(provider_gaps.check_provider_is_gated)
         yield from check_enforced(facts)

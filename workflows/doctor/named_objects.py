@@ -1,4 +1,8 @@
-"""The objects that `doctor` reads by name from the management cluster. No I/O."""
+"""The objects that `doctor` reads by name from the management cluster. No I/O.
+
+They follow from the `Site`, the content of rollout.yaml. The *gate* is the admission policy that blocks removals in the
+enforced clusters, and the setting `protect` adds further policies. `ALL_NAMESPACES` marks a cluster-scoped object.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -34,12 +38,7 @@ def object_keys(site: Site) -> Iterator[ObjectKey]:
     for namespace in expected_namespaces(site):
         yield ObjectKey(NAMESPACE, ALL_NAMESPACES, namespace)
 
-    for account in required_accounts(site):
-        yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
-    for cluster in site.enforced:
-        if provider_account := site.service_account_of(cluster):
-            namespace, _, name = provider_account.partition("/")
-            yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
+    yield from _service_accounts(site)
     for cluster in site.clusters:
         yield ObjectKey(LEASE, cluster.namespace, lease_name(cluster.name))
     if site.enforced and site.preconditions.workloads:
@@ -54,19 +53,24 @@ def object_keys(site: Site) -> Iterator[ObjectKey]:
         yield ObjectKey(SECRET, site.argo.namespace, pull_secret.name)
 
 
+def _service_accounts(site: Site) -> Iterator[ObjectKey]:
+    """Yield this tool's ServiceAccounts, and those of the enforced clusters' control-plane providers."""
+    for account in required_accounts(site):
+        yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
+    for cluster in site.enforced:
+        if provider_account := site.service_account_of(cluster):
+            namespace, _, name = provider_account.partition("/")
+            yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
+
+
 def _gate_objects(site: Site) -> Iterator[ObjectKey]:
     """Yield the admission policies, bindings, RolloutPermits and Clusters that the gate and `protect` depend on."""
     # A cluster that is no longer in enforce mode may have bindings left over.
     for cluster in site.clusters:
         yield ObjectKey(BINDING, ALL_NAMESPACES, binding_name(cluster.namespace, cluster.name))
-    for cluster in site.clusters:
-        if not site.enforces(cluster):
-            yield ObjectKey(BINDING, ALL_NAMESPACES, protection.binding_name(cluster.namespace, cluster.name))
-    for namespace in site.namespaces:
-        for manifest in objects.build_protection_objects(site, namespace):
-            kind = POLICY if manifest["kind"] == POLICY.name else BINDING
-            yield ObjectKey(kind, ALL_NAMESPACES, manifest["metadata"]["name"])
+    yield from _protection_objects(site)
 
+    # The clusters of a namespace share one policy.
     yield from {ObjectKey(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace)) for cluster in site.enforced}
     for cluster in site.enforced:
         yield ObjectKey(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
@@ -75,12 +79,23 @@ def _gate_objects(site: Site) -> Iterator[ObjectKey]:
             yield ObjectKey(CLUSTER, cluster.namespace, cluster.name)
 
 
+def _protection_objects(site: Site) -> Iterator[ObjectKey]:
+    """Yield the bindings of `protect` that may be left over, and then the policies and bindings that should exist."""
+    for cluster in site.clusters:
+        if not site.enforces(cluster):
+            yield ObjectKey(BINDING, ALL_NAMESPACES, protection.binding_name(cluster.namespace, cluster.name))
+    for namespace in site.namespaces:
+        for manifest in objects.build_protection_objects(site, namespace):
+            kind = POLICY if manifest["kind"] == POLICY.name else BINDING
+            yield ObjectKey(kind, ALL_NAMESPACES, manifest["metadata"]["name"])
+
+
 def _run_objects(site: Site) -> Iterator[ObjectKey]:
     """Yield the templates and triggers of runs."""
     runs_namespace = site.argo.namespace
     yield ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
     for template in referenced_templates(site):
-        yield template.owner
+        yield template.owner  # the object that a hook's `templateRef` names
 
     if site.events.enabled:
         yield ObjectKey(EVENT_BUS, site.trigger_namespace, site.events.event_bus.name)

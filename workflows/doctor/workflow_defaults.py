@@ -38,7 +38,10 @@ HARMLESS_TEMPLATE_DEFAULTS = {
     "priorityClassName",
     "schedulerName",
 }
-"""The fields of Argo's `templateDefaults` that need no warning."""
+"""The fields of Argo's `templateDefaults` that need no general warning.
+
+`_check_template_defaults` still reports certain values of `parallelism` and `retryStrategy`.
+"""
 
 # Descriptions of effects. In a message, each follows the path of a setting.
 CAN_QUEUE_RUNS = "can queue a run behind other Workflows; in watch mode machines then move unsupervised"
@@ -62,98 +65,99 @@ class SettingEffect(NamedTuple):
     description: str
 
 
-def find_default_effects(spec: Object, template: Object) -> Iterator[SettingEffect]:
-    """Yield the effects of `workflowDefaults.spec`. `template` is the applied WorkflowTemplate, or empty."""
+def find_default_effects(defaults: Object, workflow_template: Object) -> Iterator[SettingEffect]:
+    """Yield the effects of `workflowDefaults.spec`. `workflow_template` is the applied WorkflowTemplate, or empty."""
     effects = (
-        *_check_spec(spec),
-        *_check_name_clashes(spec, template),
-        *_check_template_defaults(spec),
-        *_check_single_pod_limit(spec, template),
+        *_check_workflow_settings(defaults),
+        *_check_name_clashes(defaults, workflow_template),
+        *_check_template_defaults(defaults),
+        *_check_single_pod_limit(defaults, workflow_template),
     )
     for effect in effects:
         yield effect._replace(path=f"workflowDefaults.spec.{effect.path}")
 
 
-def _check_spec(spec: Object) -> Iterator[SettingEffect]:
+def _check_workflow_settings(defaults: Object) -> Iterator[SettingEffect]:
     """Yield the effects of the defaults that apply to a Workflow as a whole."""
-    if get_str(spec, "shutdown"):
+    if get_str(defaults, "shutdown"):
         yield SettingEffect(Severity.BAD, "shutdown", "stops every run")
-    if get_int(spec, "parallelism") == 0:
+    if get_int(defaults, "parallelism") == 0:
         yield SettingEffect(Severity.BAD, "parallelism", _PREVENTS_STEPS)
 
     # The default exit hook does not run for rollouts.
-    lifecycle_hooks = get_dict(spec, "hooks").keys() - {"exit"}
+    lifecycle_hooks = get_dict(defaults, "hooks").keys() - {"exit"}
     for name in sorted(lifecycle_hooks):
         yield SettingEffect(
             Severity.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_SEES_WRONG_STATUS}"
         )
-    metrics_mention_status = "status" in str(spec.get("metrics"))
+    metrics_mention_status = "status" in str(defaults.get("metrics"))
     if metrics_mention_status:
         yield SettingEffect(Severity.UNKNOWN, "metrics", _SEES_WRONG_STATUS)
-    if spec.get("podDisruptionBudget") is not None:
+    if defaults.get("podDisruptionBudget") is not None:
         yield SettingEffect(
             Severity.UNKNOWN,
             "podDisruptionBudget",
             "can block the drain that a step waits for in a self-managed cluster",
         )
 
-    effects = {
+    description_by_field = {
         "synchronization": CAN_QUEUE_RUNS,
         "archiveLogs": NEEDS_ARTIFACT_REPOSITORY,
         "podSpecPatch": _NOT_EVALUATED,
     }
-    for name, description in effects.items():
-        if spec.get(name):
+    for name, description in description_by_field.items():
+        if defaults.get(name):
             yield SettingEffect(Severity.UNKNOWN, name, description)
 
 
-def _check_name_clashes(spec: Object, template: Object) -> Iterator[SettingEffect]:
+def _check_name_clashes(defaults: Object, workflow_template: Object) -> Iterator[SettingEffect]:
     """Flag templates and arguments in Argo's `workflowDefaults` whose names this tool also uses.
 
     Argo would merge such a template into this tool's step of the same name. Such an argument would override the exit
     handler's input of the same name.
     """
-    default_templates = _names_at(spec, "templates")
-    our_templates = _names_at(template, "spec", "templates")
+    default_templates = _names_at(defaults, "templates")
+    our_templates = _names_at(workflow_template, "spec", "templates")
     for name in sorted(default_templates & our_templates):
         yield SettingEffect(Severity.BAD, f"templates[{name}]", "is merged into the step of the same name")
 
+    # KNOBS lists the parameters of a run. Those that the WorkflowTemplate itself sets must not be overridden.
     reserved_names = {parameter.name for parameter in KNOBS if parameter.is_set_by_template}
-    default_arguments = _names_at(spec, "arguments", "parameters")
+    default_arguments = _names_at(defaults, "arguments", "parameters")
     for name in sorted(default_arguments & reserved_names):
         path = f"arguments.parameters[{name}]"
         yield SettingEffect(Severity.BAD, path, "overrides the report's input of the same name")
 
 
-def _check_template_defaults(spec: Object) -> Iterator[SettingEffect]:
+def _check_template_defaults(defaults: Object) -> Iterator[SettingEffect]:
     """Yield the effects of `templateDefaults`, which Argo merges into every step."""
-    step_defaults = get_dict(spec, "templateDefaults")
-    risky_fields = [str(key) for key in step_defaults if key not in HARMLESS_TEMPLATE_DEFAULTS]
+    template_defaults = get_dict(defaults, "templateDefaults")
+    risky_fields = [str(key) for key in template_defaults if key not in HARMLESS_TEMPLATE_DEFAULTS]
     for name in sorted(risky_fields):
         if name in _FATAL_TEMPLATE_DEFAULTS:
             yield SettingEffect(Severity.BAD, f"templateDefaults.{name}", _FATAL_TEMPLATE_DEFAULTS[name])
         else:
             yield SettingEffect(Severity.UNKNOWN, f"templateDefaults.{name}", _NOT_EVALUATED)
-    if get_int(step_defaults, "parallelism") == 0:
+    if get_int(template_defaults, "parallelism") == 0:
         yield SettingEffect(Severity.BAD, "templateDefaults.parallelism", _PREVENTS_STEPS)
-    if get_field(step_defaults, "retryStrategy", "affinity") is not None:
+    if get_field(template_defaults, "retryStrategy", "affinity") is not None:
         yield SettingEffect(
             Severity.UNKNOWN, "templateDefaults.retryStrategy.affinity", "can leave a retried step without a Node"
         )
 
 
-def _check_single_pod_limit(spec: Object, template: Object) -> Iterator[SettingEffect]:
+def _check_single_pod_limit(defaults: Object, workflow_template: Object) -> Iterator[SettingEffect]:
     """Report a problem if Argo's workflow defaults set `parallelism` to 1.
 
     In enforce mode, the pods that run hooks and show each machine's progress must run at the same time as the pod that
-    supervises the rollout.
+    supervises the rollout. The former belong to ROUNDS_TEMPLATE, so the limit matters only if that template exists.
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
-        if get_int(spec, *path) == 1 and ROUNDS_TEMPLATE in _names_at(template, "spec", "templates"):
+        if get_int(defaults, *path) == 1 and ROUNDS_TEMPLATE in _names_at(workflow_template, "spec", "templates"):
             yield SettingEffect(
                 Severity.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"
             )
 
 
-def _names_at(owner: Object, *path: str) -> set[str]:
-    return {get_str(entry, "name") for entry in get_list(owner, *path)}
+def _names_at(parent: Object, *path: str) -> set[str]:
+    return {get_str(entry, "name") for entry in get_list(parent, *path)}

@@ -22,7 +22,7 @@ NFS = "nfs"
 NFS_IN_CLUSTER = "nfs-in-cluster"
 """The driver name for NFS that the cluster itself serves, so that a line about a file server does not cover it."""
 
-_ENTRY_KIND_BY_DRIVER = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
+_STORAGE_KIND_BY_DRIVER = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
 _REPLICATING_DRIVERS = frozenset({
     "io.openebs.csi-mayastor", "cstor.csi.openebs.io", "jiva.csi.openebs.io", "pxd.portworx.com", "portworxVolume",
     "csi.storageos.com", "storageos", "lvm.hwameistor.io", "replicated.csi.storage.deckhouse.io", "robin",
@@ -79,7 +79,8 @@ class StorageBackend:
         the affinity may name a zone or a hypervisor that has only that Node.
         """
         if self.storage_kind is StorageKind.LINSTOR:
-            return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
+            # LINSTOR's replicas can be on hosts outside the cluster, but a pinned volume has its replica on that Node.
+            return not is_pinned
         if self.driver in _PATH_DRIVERS:
             return False
         supports_external_data = self.storage_kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
@@ -88,36 +89,18 @@ class StorageBackend:
 
 @dataclass(frozen=True, slots=True)
 class CephLocations:
-    """Where the Cephs behind Rook's drivers are."""
+    """Which of Rook's CephClusters keep their data outside the machines, and what to assume of the others."""
 
     external_namespaces: Set[str] = frozenset()
-    """The namespaces whose CephCluster only stands for a Ceph elsewhere."""
+    """The namespaces whose CephCluster only connects to an external Ceph."""
     default_location: DataLocation = DataLocation.MACHINES
     """Where the data of the CephClusters in all other namespaces is assumed to be."""
-
-
-def backend_of_system(kind: StorageKind, namespace: str) -> StorageBackend:
-    """Return the backend that the volumes of a system on the machines have by default."""
-    drivers = {entry_kind: driver for driver, entry_kind in _ENTRY_KIND_BY_DRIVER.items()}
-    drivers[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
-    return StorageBackend(
-        driver=drivers[kind], data_location=DataLocation.MACHINES, storage_kind=kind, namespace=namespace
-    )
-
-
-def is_ceph(source: VolumeSource) -> bool:
-    return _CEPH_DRIVER.fullmatch(source.driver) is not None
-
-
-def system_name(kind: StorageKind, namespace: str) -> str:
-    """Return the name of a storage system. Rook's includes the namespace, because a cluster can have several."""
-    return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
 
 
 def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: CephLocations) -> StorageBackend:
     """Return the backend of a volume's source. `node_addresses` reveal an NFS server that is one of the Nodes."""
     driver = source.driver
-    if kind := _ENTRY_KIND_BY_DRIVER.get(driver):
+    if kind := _STORAGE_KIND_BY_DRIVER.get(driver):
         return StorageBackend(
             driver=driver, data_location=DataLocation.MACHINES, storage_kind=kind, namespace=DEFAULT_NAMESPACES[kind]
         )
@@ -132,15 +115,33 @@ def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: Ceph
     return StorageBackend(driver, DataLocation.UNKNOWN)
 
 
-def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> StorageBackend:
+def backend_of_system(kind: StorageKind, namespace: str) -> StorageBackend:
+    """Return the backend that the volumes of a system on the machines have by default."""
+    driver_by_kind = {storage_kind: driver for driver, storage_kind in _STORAGE_KIND_BY_DRIVER.items()}
+    driver_by_kind[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
+    return StorageBackend(
+        driver=driver_by_kind[kind], data_location=DataLocation.MACHINES, storage_kind=kind, namespace=namespace
+    )
+
+
+def is_ceph(source: VolumeSource) -> bool:
+    return _CEPH_DRIVER.fullmatch(source.driver) is not None
+
+
+def system_name(kind: StorageKind, namespace: str) -> str:
+    """Return the name of a storage system. Rook's includes the namespace, because a cluster can have several."""
+    return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
+
+
+def _ceph_backend(source: VolumeSource, driver_prefix: str, cephs: CephLocations) -> StorageBackend:
     """Return the backend of a Ceph volume, with the likeliest namespace of its CephCluster.
 
-    `prefix` is the start of the driver's name, as in `rook-ceph.rbd.csi.ceph.com`. It is the namespace of Rook's
-    operator, which can serve CephClusters in other namespaces, so it is used only if the volume gives no better hint.
+    For `rook-ceph.rbd.csi.ceph.com`, `driver_prefix` is `rook-ceph`: the namespace of Rook's operator. That can serve
+    CephClusters in other namespaces, so the prefix is used only if the volume gives no better hint.
     """
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
     cluster_namespace = "" if _GENERATED_ID.fullmatch(source.ceph_cluster_id) else source.ceph_cluster_id
-    if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
+    if not driver_prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
         return StorageBackend(
             driver=source.driver,
             data_location=DataLocation.UNKNOWN,
@@ -148,9 +149,11 @@ def _ceph_backend(source: VolumeSource, prefix: str, cephs: CephLocations) -> St
             namespace=cluster_namespace,
         )
 
-    namespace = cluster_namespace or source.secret_namespace or prefix
-    place = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else cephs.default_location
-    return StorageBackend(driver=source.driver, data_location=place, storage_kind=StorageKind.ROOK, namespace=namespace)
+    namespace = cluster_namespace or source.secret_namespace or driver_prefix
+    data_location = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else cephs.default_location
+    return StorageBackend(
+        driver=source.driver, data_location=data_location, storage_kind=StorageKind.ROOK, namespace=namespace
+    )
 
 
 def _nfs_backend(source: VolumeSource, node_addresses: Set[str]) -> StorageBackend:

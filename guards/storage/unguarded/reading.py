@@ -61,8 +61,8 @@ def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = fro
         return StorageInventory(volumes=[], undeclared_systems=[])
 
     ephemeral_uids = read_ephemeral_claims(reader)
-    lasting_volumes = [bound for bound in volumes if bound.volume.claim_uid not in ephemeral_uids]
-    return StorageInventory(lasting_volumes, systems)
+    persistent_volumes = [bound for bound in volumes if bound.volume.claim_uid not in ephemeral_uids]
+    return StorageInventory(persistent_volumes, systems)
 
 
 def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
@@ -71,13 +71,14 @@ def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None)
     A volume of an external Ceph can be restricted to a zone. If that zone has one Node, the volume looks node-local
     although its data is elsewhere, so it is left out. Pass `nodes` if they have been listed already.
     """
-    pinned = read_local_volumes(reader, nodes)
-    if not any(is_ceph(local.volume.source) for local in pinned):
-        return pinned
-    cephs = _locate_cephs(reader)
+    local_volumes = read_local_volumes(reader, nodes)
+    if not any(is_ceph(local.volume.source) for local in local_volumes):
+        return local_volumes
+    ceph_locations = _read_ceph_locations(reader)
     volumes_on_disks = []
-    for local in pinned:
-        backend = identify_backend(local.volume.source, node_addresses=set(), cephs=cephs)
+    for local in local_volumes:
+        # Node addresses matter only for NFS, which is never identified as external.
+        backend = identify_backend(local.volume.source, node_addresses=set(), cephs=ceph_locations)
         if backend.data_location is not DataLocation.EXTERNAL:
             volumes_on_disks.append(local)
     return volumes_on_disks
@@ -90,36 +91,37 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
         return []
 
     nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
-    addresses: set[str] = set()
+    node_addresses: set[str] = set()
     for node in nodes:
-        addresses.update((node.name, *node.addresses))
+        node_addresses.update((node.name, *node.addresses))
 
-    cephs = CephLocations()
+    ceph_locations = CephLocations()
     if any(is_ceph(volume.source) for volume in volumes):
-        cephs = _locate_cephs(reader)
+        ceph_locations = _read_ceph_locations(reader)
     volume_nodes = nodes_by_volume(reader, volumes, nodes)
     node_names = {node.name for node in nodes}
 
     bound_volumes = []
     for volume in volumes:
-        backend = identify_backend(volume.source, addresses, cephs)
+        backend = identify_backend(volume.source, node_addresses, ceph_locations)
         data_nodes = frozenset(volume_nodes[volume.name])
         is_on_existing_node = not data_nodes.isdisjoint(node_names)
         bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_on_existing_node))
     return bound_volumes
 
 
-def _locate_cephs(reader: Client) -> CephLocations:
+def _read_ceph_locations(reader: Client) -> CephLocations:
     """Find out which of Rook's CephClusters only connect to a Ceph outside the machines.
 
-    The volumes do not show this, because they have the same driver either way.
+    The volumes do not show this, because they have the same driver either way. Without evidence, the result is a
+    plain `CephLocations()`, which assumes that all data is on the machines.
     """
     try:
         clusters = reader.list(CEPH_CLUSTER, CLUSTER_WIDE, ANY_LABELS, dict)
-    except NotServed:
+    except NotServed:  # Rook's CRD is not installed
         return CephLocations()
     except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
-        if _rook_runs_no_ceph(reader):
+        if _has_operator_without_daemons(reader):
             return CephLocations(default_location=DataLocation.UNKNOWN)
         return CephLocations()
 
@@ -131,10 +133,11 @@ def _locate_cephs(reader: Client) -> CephLocations:
             external.add(namespace)
         else:
             internal.add(namespace)
+    # A namespace with both kinds of CephCluster may have data on the machines.
     return CephLocations(external_namespaces=external - internal)
 
 
-def _rook_runs_no_ceph(reader: Client) -> bool:
+def _has_operator_without_daemons(reader: Client) -> bool:
     """Return whether Rook's operator has a pod, but no Ceph monitor or OSD has one.
 
     Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the

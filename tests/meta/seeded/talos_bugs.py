@@ -67,8 +67,8 @@ BUGS = (
     Bug(
         "t-stranger-takes-the-time",
         BACKSTOP_KNOBS,
-        "        tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]\n",
-        "        tasks = []\n        for address in addresses:\n            tasks.append(asyncio.create_task(self._ask_at(address, deadline)))\n            await asyncio.wait(tasks)\n",
+        "        tasks = [asyncio.create_task(self._query_address(address, deadline)) for address in addresses]\n",
+        "        tasks = []\n        for address in addresses:\n            tasks.append(asyncio.create_task(self._query_address(address, deadline)))\n            await asyncio.wait(tasks)\n",
         STRANGERS + "machine_is_reached_at_its_second_address_if_a_server_at_the_first_address_hangs",
     ),
     Bug(
