@@ -46,8 +46,10 @@ def get_field(obj: Object, *path: str) -> Any:
         if value is None:
             return None
         if not isinstance(value, dict):
-            parent = path[:depth]
-            raise field_error(obj, f"{'.'.join(parent)} is {type(value).__name__}, expected an object", parent)
+            parent_path = path[:depth]
+            raise field_error(
+                obj, f"{'.'.join(parent_path)} is {type(value).__name__}, expected an object", parent_path
+            )
         value = value.get(key)
     return value
 
@@ -132,6 +134,15 @@ def get_dict(obj: Object, *path: str) -> Object:
     return _get_typed(obj, path, dict, "an object") or {}
 
 
+def get_str_dict(obj: Object, *path: str) -> dict[str, str]:
+    """Return the map of strings at the path. Empty if it is absent."""
+    entries = get_dict(obj, *path)
+    for key, value in entries.items():
+        if not isinstance(value, str):
+            raise field_error(obj, f"{'.'.join(path)}.{key} is {_quote(value)}, expected a string", path)
+    return entries
+
+
 def get_time(obj: Object, *path: str) -> datetime | None:
     """Return the RFC 3339 timestamp at the path in UTC, or None if it is absent."""
     value = get_str(obj, *path)
@@ -145,6 +156,16 @@ def get_time(obj: Object, *path: str) -> datetime | None:
         return datetime.fromisoformat(value).astimezone(UTC)
     except (ValueError, OverflowError):  # an impossible date, such as day 45
         raise field_error(obj, f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path) from None
+
+
+def get_duration(obj: Object, *path: str) -> timedelta | None:
+    """Return the non-negative int32 number of seconds at the path as a duration, or None if it is absent."""
+    value = get_int(obj, *path)
+    if value is None:
+        return None
+    if not 0 <= value <= MAX_SECONDS:
+        raise field_error(obj, f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
+    return timedelta(seconds=value)
 
 
 def creation_time(obj: Object) -> datetime:
@@ -175,16 +196,6 @@ def is_deleting(obj: Object) -> bool:
     return get_time(obj, "metadata", "deletionTimestamp") is not None
 
 
-def get_duration(obj: Object, *path: str) -> timedelta | None:
-    """Return the non-negative int32 number of seconds at the path as a duration, or None if it is absent."""
-    value = get_int(obj, *path)
-    if value is None:
-        return None
-    if not 0 <= value <= MAX_SECONDS:
-        raise field_error(obj, f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
-    return timedelta(seconds=value)
-
-
 def get_label(obj: Object, key: str) -> str | None:
     """Return a label's value, or None if the object does not have it."""
     return get_metadata_map(obj, "labels").get(key)
@@ -200,15 +211,6 @@ def get_metadata_map(obj: Object, field: str) -> dict[str, str]:
     return get_str_dict(obj, "metadata", field)
 
 
-def get_str_dict(obj: Object, *path: str) -> dict[str, str]:
-    """Return the map of strings at the path. Empty if it is absent."""
-    entries = get_dict(obj, *path)
-    for key, value in entries.items():
-        if not isinstance(value, str):
-            raise field_error(obj, f"{'.'.join(path)}.{key} is {_quote(value)}, expected a string", path)
-    return entries
-
-
 def get_selector(obj: Object, *path: str) -> Selector:
     """Return the label selector at the path, or an empty selector if it is absent."""
     expressions = []
@@ -222,10 +224,10 @@ def get_selector(obj: Object, *path: str) -> Selector:
 def get_controller_ref(obj: Object) -> Object | None:
     """Return the owner reference with `controller: true`, or None. Raise Malformed if there are several."""
     references = get_list(obj, "metadata", "ownerReferences")
-    owners = [owner for owner in references if owner.get("controller") is True]
-    if len(owners) > 1:
-        raise Malformed(f"{describe_object(obj)}: has {len(owners)} controllers, expected at most one")
-    return owners[0] if owners else None
+    controllers = [owner for owner in references if owner.get("controller") is True]
+    if len(controllers) > 1:
+        raise Malformed(f"{describe_object(obj)}: has {len(controllers)} controllers, expected at most one")
+    return controllers[0] if controllers else None
 
 
 class Owner(NamedTuple):

@@ -46,22 +46,22 @@ def split_pause_commands(message: str) -> tuple[str, tuple[str, ...]]:
         return "." if another_sentence_follows else ""
 
     reason = _PAUSE_COMMANDS.sub(closing_punctuation, message)
-    pause = _PAUSE_COMMANDS.search(message)
-    if pause is None or not pause["commands"]:
+    pause_match = _PAUSE_COMMANDS.search(message)
+    if pause_match is None or not pause_match["commands"]:
         return reason, ()
-    return reason, tuple(pause["commands"].split("; "))
+    return reason, tuple(pause_match["commands"].split("; "))
 
 
 def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
     """Return the last run's result, converting the old format in which the pause commands were part of the message.
 
-    `stored` is the raw JSON from the Lease.
+    `stored` is the raw JSON from the Lease. Its keys reveal the format: older ones lack `commands` or `causes`.
     """
     if last.earlier_failed_run:
         last = replace(last, earlier_failed_run=convert_last_run(last.earlier_failed_run, stored["earlier"]))
     if "commands" not in stored:
-        sentence, commands = split_pause_commands(last.message)
-        last = replace(last, message=sentence, pause_commands=commands)
+        message, commands = split_pause_commands(last.message)
+        last = replace(last, message=message, pause_commands=commands)
 
     if "causes" in stored or last.exit in (None, Exit.DONE):
         return last

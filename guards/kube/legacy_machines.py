@@ -7,6 +7,8 @@ A line names only the machines that are deleting or not Ready:
     workers: 3/3 available, deleting 0 (none), notReady 0 (none)
 
 Comparing consecutive lines shows that w-1 was deleted, and that w-4 then started and became Ready.
+
+A *gap* is a place where lines were dropped from the log. Counts are not compared across it.
 """
 
 from collections.abc import Sequence
@@ -88,17 +90,17 @@ class MachineTracker:
             expected_available = self._available + _ready_count_change(self._states, known_states)
             unexplained_losses = expected_available - counts.available
 
-        inferred = {}
+        inferred_states = {}
         for name in dict.fromkeys(counts.down):
             if name in known_states:
                 continue
             looks_new = may_be_new and unexplained_losses <= 0 and name not in self._hints.old_machines
             if name in self._hints.new_machines or looks_new:
-                inferred[name] = MachineState.STARTING
+                inferred_states[name] = MachineState.STARTING
             else:
-                inferred[name] = MachineState.DOWN
+                inferred_states[name] = MachineState.DOWN
                 unexplained_losses -= 1
-        return inferred
+        return inferred_states
 
     def _set_state(self, at: datetime, name: str, state: MachineState) -> MachineChanged:
         """Record a machine's new state, and return the event for it."""
@@ -108,11 +110,11 @@ class MachineTracker:
         return MachineChanged(at, name, state, self._scope)
 
 
-def _read_known_states(before: dict[str, MachineState], counts: MachineCounts) -> dict[str, MachineState]:
+def _read_known_states(previous_states: dict[str, MachineState], counts: MachineCounts) -> dict[str, MachineState]:
     """Return the states of the machines that are deleting, or that an earlier line has named."""
     states = {}
     if not counts.is_truncated:  # only then is a machine that the line omits either gone or Ready
-        for name, state in before.items():
+        for name, state in previous_states.items():
             if name not in counts.names:
                 was_removed = state in (MachineState.DELETING, MachineState.ABSENT)
                 states[name] = MachineState.ABSENT if was_removed else MachineState.READY
@@ -120,14 +122,14 @@ def _read_known_states(before: dict[str, MachineState], counts: MachineCounts) -
     for name in counts.deleting:
         states[name] = MachineState.DELETING
     for name in counts.down:
-        if name in before and name not in counts.deleting:
-            states[name] = MachineState.DOWN if before[name] is MachineState.READY else before[name]
+        if name in previous_states and name not in counts.deleting:
+            states[name] = MachineState.DOWN if previous_states[name] is MachineState.READY else previous_states[name]
     return states
 
 
-def _ready_count_change(before: dict[str, MachineState], after: dict[str, MachineState]) -> int:
+def _ready_count_change(previous_states: dict[str, MachineState], current_states: dict[str, MachineState]) -> int:
     """Return how many more of the machines in `after` are Ready than before. Negative if fewer are."""
     # A machine that no earlier line has named was Ready.
-    old_states = [before.get(name, MachineState.READY) for name in after]
-    new_states = list(after.values())
+    old_states = [previous_states.get(name, MachineState.READY) for name in current_states]
+    new_states = list(current_states.values())
     return new_states.count(MachineState.READY) - old_states.count(MachineState.READY)

@@ -82,6 +82,7 @@ class Journal:
         self._updated_count: int | None = None
         self._result: Result | None = None
         self._is_wait_step = False
+        """Whether this is the `wait` step, which Argo may run many times."""
         self._approval_to_cancel = ""
         """The ID of the approval request that the `wait` step cancels. Empty if there is none."""
         self._lock = threading.Lock()
@@ -89,9 +90,13 @@ class Journal:
     @classmethod
     def for_pod(cls, environment: Mapping[str, str]) -> "Journal":
         """Return a Journal that writes all the files that Argo and Kubernetes read from a pod."""
-        progress = environment.get("ARGO_PROGRESS_FILE")
-        log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None
-        return cls(outputs=OUTPUTS_FOLDER, termination_log=log, progress_file=Path(progress) if progress else None)
+        progress_path = environment.get("ARGO_PROGRESS_FILE")
+        termination_log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None
+        return cls(
+            outputs=OUTPUTS_FOLDER,
+            termination_log=termination_log,
+            progress_file=Path(progress_path) if progress_path else None,
+        )
 
     def log_new_lines(self, now: datetime, *lines: str | Finding) -> None:
         """Log this poll's lines, skipping those that the previous poll also had."""

@@ -3,6 +3,9 @@
 Similar volumes, such as those of one StorageClass, form a `StorageQuestion`, which the user answers with one line of
 rollout.yaml. An open question either holds the whole pool or is only a warning (see `guards.storage.unguarded`). Any
 other volume on a machine's own disk holds just that machine.
+
+To *hold* a machine is to withhold the permit for its removal. `context.read_once` and `context.cached` share results
+between the pools of one evaluation, while `context.process_cache` lasts from one evaluation to the next.
 """
 
 from collections.abc import Iterator
@@ -50,9 +53,11 @@ def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | FailedRead:
     reports = context.read_once(read_storage_reports)
     if isinstance(reports, FailedRead):
         return reports
-    covered = frozenset(volume for report in reports for volume in report.covered_claim_names)
+    covered_claims = frozenset(volume for report in reports for volume in report.covered_claim_names)
     policy = VolumePolicy.from_parameters(context.parameters)
-    return read_workload_cluster(context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered))
+    return read_workload_cluster(
+        context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered_claims)
+    )
 
 
 def _relevant_questions(context: ProbeContext, volumes: UnguardedVolumes) -> list[StorageQuestion]:
@@ -84,7 +89,7 @@ def _question_outcomes(
     pool_keys = list(map(pool_key_of, pools))
     for question in questions:
         is_held = holds_rollout(question, policy, pool_keys)
-        if is_held or is_first_rolling_pool(context, pool):
+        if is_held or is_first_rolling_pool(context, pool):  # warn once, not for every pool
             yield PreconditionOutcome(
                 rule=UNGUARDED_RULE,
                 status=Status.FAILED if is_held else Status.SKIPPED,
@@ -102,11 +107,11 @@ def _local_volume_holds(
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
     node_holds = []
     for bound_volume in volumes.local_volumes_outside(questions, policy):
-        for node in sorted(bound_volume.node_names):
-            text = advice.describe_local_volume(bound_volume, node)
+        for node_name in sorted(bound_volume.node_names):
+            message = advice.describe_local_volume(bound_volume, node_name)
             remedies = advice.local_volume_remedies(bound_volume, policy)
-            claim = bound_volume.volume.claim_key
-            node_holds.append(NodeHold(node, claim, text, remedies=remedies, rule="local-volume"))
+            claim_key = bound_volume.volume.claim_key
+            node_holds.append(NodeHold(node_name, claim_key, message, remedies=remedies, rule="local-volume"))
     return group_by_node(node_holds)
 
 
@@ -120,19 +125,19 @@ def _warn_of_stranded_claims(
     machines = exclude_deleting(context.snapshot.machines_in_pool(pool))
     machine_by_node = {machine.node_name: machine.name for machine in machines}
     for bound_volume in volumes.disposable_volumes:
-        claim = bound_volume.volume.claim_key
-        for node in sorted(bound_volume.node_names & machine_by_node.keys()):
+        claim_key = bound_volume.volume.claim_key
+        for node_name in sorted(bound_volume.node_names & machine_by_node.keys()):
             message = (
-                f"claim {claim} stays bound to its disposable volume on Node {node}, "
+                f"claim {claim_key} stays bound to its disposable volume on Node {node_name}, "
                 "so delete the claim if its pod does not start after the replacement"
             )
             yield PreconditionOutcome(
                 rule="local-volume",
                 status=Status.SKIPPED,
                 pool_reference=pool.reference,
-                object_name=claim,
+                object_name=claim_key,
                 message=message,
-                machine_name=machine_by_node[node],
+                machine_name=machine_by_node[node_name],
                 is_warning=True,
             )
 

@@ -1,6 +1,7 @@
 """Reboot a freed host through the Talos API, so that Sidero wipes it at its network boot.
 
-The reboot destroys the host's data, so it must never reach a host that is in use again.
+A host is *freed* once its Machine is gone. The reboot destroys the host's data, so it must never reach a host that is
+in use again.
 
 The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
@@ -73,11 +74,11 @@ class HostRebooter:
                 # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
                 blocked_reason = "" if host.reboot_count else answer
                 return with_host(poll, replace(host, reboot_blocked_reason=blocked_reason))
-            if reboots.has_booted_again(host, answer):
-                returned = replace(
+            if reboots.has_booted_again(host, answer):  # the old installation is back, so nothing was wiped
+                returned_host = replace(
                     host, stage=HostStage.RETURNED, stage_since=poll.snapshot.server_time, reboot_blocked_reason=""
                 )
-                return with_host(poll, returned)
+                return with_host(poll, returned_host)
 
             _withhold_if(reboots.reboots_exhausted_reason(host))
             _withhold_if(reboots.manual_reboot_reason(poll, host))
@@ -96,6 +97,7 @@ class HostRebooter:
         return with_host(poll, replace(host, reboot_blocked_reason=blocked_reason))
 
     def with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
+        """Return the host with the current risks that wiping it would pose to the data in storage systems."""
         if not poll.parameters.storage or not host.node_name:
             return host
         from guards.probes.freed_data import find_storage_risks
@@ -141,7 +143,7 @@ class HostRebooter:
             storage_read_time = self.clock.now() - storage_read_at
             fresh_poll = replace(poll, snapshot=self.read_snapshot())
             if blocked_reason := _data_risk_reason(fresh_poll, unrecorded_host):
-                return self._note_blocked(poll, unrecorded_host, blocked_reason)  # takes the record back
+                return self._note_blocked(poll, unrecorded_host, blocked_reason)  # this host has no recorded request
             self._require_authority(poll)
 
             updated_host, log_text = self._send_request(channel, recorded_host, began_at + storage_read_time)
@@ -169,8 +171,8 @@ class HostRebooter:
         _withhold_if(self.session.not_held_reason)
         OwnWorkflowReader(self.cluster, self.session).require_running()
         cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        cluster = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
-        _withhold_if(reboots.cluster_stopped_reason(cluster))
+        cluster_facts = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
+        _withhold_if(reboots.cluster_stopped_reason(cluster_facts))
 
     def _require_released(self, host: FreedHost) -> None:
         servers = read_servers(self.cluster, [host.server_name])

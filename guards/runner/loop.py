@@ -4,6 +4,9 @@
 effects belong to other objects: the `Poller` reads the cluster, the `Session` keeps the run state, the `Gatekeeper`
 writes permits, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has
 no gatekeeper and no host tracker, so the phases skip their parts.
+
+A `Poll` is the input of one pass: a snapshot of the cluster, and the run state that is remembered from earlier passes.
+A *round* is the group of Argo steps that shows one machine's replacement and runs its hooks.
 """
 
 from collections.abc import Callable
@@ -138,6 +141,7 @@ class _Phases:
         return poll, verdict
 
     def revoke_and_end(self, poll: Poll, verdict: Verdict) -> Result:
+        """Revoke the remaining permits, end the open rounds, and return the step's result."""
         if self._gatekeeper is not None:
             verdict = self._gatekeeper.finish(poll, verdict)
         last_poll = with_rounds_ended(poll, verdict.message)

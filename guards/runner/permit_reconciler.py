@@ -73,6 +73,7 @@ class PermitReconciler:
         desired = self._desired_state(poll)
         gate = gate_of(poll.snapshot)
         is_past_back_off = self.back_off.is_over(poll)
+        # `on_failure` catches a failed or withheld write, so execution then continues after this block.
         with self.back_off.on_failure(self.clock):
             # Revoke unwanted permits first, even during a back-off.
             if len(desired.kept) < len(outstanding_permits(poll.snapshot)):
@@ -94,21 +95,21 @@ class PermitReconciler:
     def _desired_state(self, poll: Poll) -> _DesiredState:
         """Return the permits that should exist now, and which of them are already granted."""
         now = poll.snapshot.server_time
-        active = outstanding_permits(poll.snapshot)
+        outstanding = outstanding_permits(poll.snapshot)
         permits = permits_to_grant(poll, self.session.scope)
-        if active and self.workflow_reader.is_unreadable:
+        if outstanding and self.workflow_reader.is_unreadable:
             permits = ()  # somebody may have suspended the Workflow
 
         # In the last second of a maintenance window, a permit would have expired when it is stored.
         permits = tuple(permit for permit in permits if compute_expiry(poll, permit) > now)
-        kept = tuple(permit for permit in active if permit in permits and not permit.has_expired(now))
+        kept = tuple(permit for permit in outstanding if permit in permits and not permit.has_expired(now))
         return _DesiredState(permits, kept, current_set_names(poll, permits))
 
     def _grant_or_renew(self, poll: Poll, desired: _DesiredState) -> NextPoll:
         """Grant the missing permits, or else renew the existing ones.
 
-        A worker's grant typically takes two polls. The first writes the tie. The second has fresh lists, so it probes
-        the policy and writes the permit.
+        A worker's grant typically takes two polls. The first ties the MachineDeployment to its MachineSet. The second
+        has fresh lists, so it probes the policy and writes the permit.
         """
         gate = gate_of(poll.snapshot)
         # A restarted pod may find a permit before it has probed the policy. To renew that permit, it must first learn
@@ -129,7 +130,7 @@ class PermitReconciler:
             self.workflow_reader.require_rolling()
             permits = grant_permits(poll, desired.permits, expiring=self.renewal.is_expiry_enforced)
             self.writer.write(poll, permits, desired.set_names)
-        elif not gate.not_found_message:
+        elif not gate.not_found_message:  # the RolloutPermit exists
             self.writer.write(poll, self._renewed_permits(poll), desired.set_names)
 
         self.back_off.reset()

@@ -123,8 +123,8 @@ class PermitWriter:
             return current_records(poll)
 
         # A new permit is stored together with its replacement's record.
-        with_new_permits = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
-        return current_records(with_new_permits)
+        poll_after_write = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
+        return current_records(poll_after_write)
 
     def _require_the_lease(self, *, grants_or_renews: bool) -> None:
         """Raise LeaseLost without the Lease. Withhold a grant or renewal if another pod of this run has written it."""
@@ -166,9 +166,9 @@ class PermitWriter:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
         hosts = poll.run_state.freed_hosts.values()
         unsaved_installations = {host.installation_id for host in hosts if host.installation_id}
-        stored_state = self.session.lock.lease_state.run_state
-        if stored_state:
-            unsaved_installations -= {host.installation_id for host in stored_state.freed_hosts.values()}
+        stored_run_state = self.session.lock.lease_state.run_state
+        if stored_run_state:
+            unsaved_installations -= {host.installation_id for host in stored_run_state.freed_hosts.values()}
         return not unsaved_installations
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
@@ -185,8 +185,8 @@ class PermitWriter:
 
 def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[PermitGrant], set[PermitGrant]]:
     """Return the grants that `new_gate` adds, and those that it revokes."""
-    old_grants = _active_grants(old_gate.permits)
-    new_grants = _active_grants(new_gate.permits)
+    old_grants = _unrevoked_grants(old_gate.permits)
+    new_grants = _unrevoked_grants(new_gate.permits)
     return new_grants - old_grants, old_grants - new_grants
 
 
@@ -195,5 +195,5 @@ def _has_new_expiry(old_gate: Gate, new_gate: Gate) -> bool:
     return any(permit.expires_at not in old_expiries for permit in new_gate.permits)
 
 
-def _active_grants(permits: Iterable[Permit]) -> set[PermitGrant]:
+def _unrevoked_grants(permits: Iterable[Permit]) -> set[PermitGrant]:
     return {PermitGrant(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}

@@ -144,15 +144,15 @@ class Poller:
         snapshot = self.observer.poll(kinds)
         began_at = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
-        probe_time = self.clock.now() - began_at
+        probe_duration = self.clock.now() - began_at
         are_results_cached = snapshot.probe_results.evaluated_at != snapshot.taken_at
         if are_results_cached:
             return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
 
-        prober.is_slow = probe_time > SLOW_EVALUATION
-        if probe_time <= SLOW_EVALUATION:
+        prober.is_slow = probe_duration > SLOW_EVALUATION
+        if probe_duration <= SLOW_EVALUATION:
             return snapshot
-        if probe_time > MAX_EVALUATION_TIME:
+        if probe_duration > MAX_EVALUATION_TIME:
             return snapshot  # the results are too old, and the snapshot's age keeps a permit from being granted
 
         kinds_to_relist = self.observer.polled_kinds if snapshot.is_full_read else kinds

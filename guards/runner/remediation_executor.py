@@ -2,6 +2,9 @@
 
 The action is recorded in the Lease before it is sent. If the pod dies in between, the next one knows that a request may
 be out, and does not repeat it. If a check raises `ActionWithheld`, nothing is sent, and the next poll decides afresh.
+
+An *order* names the machine and the action to take. A *record* is that action's entry in the Lease. The *evidence* is a
+snapshot of the cluster together with the machines' `answers` from the Talos API.
 """
 
 from collections.abc import Iterable, Iterator
@@ -71,7 +74,7 @@ class RemediationExecutor:
                 self._require_authority(order, pool)
                 record = self._record_intent(order, fresh_poll, pool)
                 self._require_still_safe(order, record, fresh_poll, answers)
-                state = self._send(order, record, channel)
+                action_state = self._send(order, record, channel)
         except Forbidden:
             raise  # a revoked permission ends the run
         except (ActionWithheld, KubeError, LeaseLost, TalosError) as error:
@@ -80,9 +83,9 @@ class RemediationExecutor:
         description = f"our {record.action} of {record.machine_name}"
         run_state = record_action_as_progress(poll.run_state, order.machine.scope, self.clock.now(), description)
         lease_state = self.session.build_lease_state(replace(fresh_poll, run_state=run_state))
-        self.session.store(with_remediation_state(lease_state, record, state))
+        self.session.store(with_remediation_state(lease_state, record, action_state))
 
-        updated_record = replace(record, state=state)
+        updated_record = replace(record, state=action_state)
         emit_remediation_event(self.cluster, self.clock, self.parameters, fresh_poll.snapshot, updated_record)
         return replace(poll, run_state=run_state), Finding("act", f"{updated_record}: {order.evidence}")
 
@@ -127,7 +130,7 @@ class RemediationExecutor:
     def _require_authority(self, order: RemediationOrder, pool: Pool) -> None:
         """Raise ActionWithheld if the planned reboot or delete is no longer allowed.
 
-        This run must still hold the Lease, and its Workflow must still be running (`lease-held`, `running-workflow`).
+        This run must still hold the Lease, and its Workflow must still be running.
         The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
         `capi-rollout/hold` annotation, or a change to the Machine.
         """
@@ -167,7 +170,7 @@ class RemediationExecutor:
     ) -> None:
         """Just before a reboot or delete, check that the observed state is recent and the safety invariants hold.
 
-        If the check fails, remove the action's advance record from the Lease, and raise. This cannot be left to a later
+        If the check fails, remove the action's record from the Lease, and raise. This cannot be left to a later
         pod, which would not know that the request was never sent.
         """
         if is_evidence_too_old(poll.snapshot, answers, self.clock.now(), self.clock.server_ahead()):

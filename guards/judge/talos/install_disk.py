@@ -2,6 +2,9 @@
 
 The bootstrap provider generates no install disk, so a patch must set one. Under Sidero Metal, that patch can belong to
 the pool, the ServerClass or each Server. A missing disk is therefore an error only if all of them could be read.
+
+A `Successor` describes the pool's next machine. A *rendering* is its Talos configuration with the patches applied, and
+is *exact* if every patch was understood. The text of a NOT_CHECKED finding names what could not be checked.
 """
 
 from collections.abc import Iterator
@@ -31,12 +34,12 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
         return
 
-    is_pinned = template is not None and bool(template.spec.text("serverRef", "name"))
-    may_select_servers = template is None or is_pinned or template.spec.at("serverClassRef") is not None
+    names_one_server = template is not None and bool(template.spec.text("serverRef", "name"))
+    may_select_servers = template is None or names_one_server or template.spec.at("serverClassRef") is not None
 
     if successor.infrastructure_kind == SIDERO_TEMPLATE and may_select_servers:
-        yield from _check_sidero_servers(successor, config, pool_rendering, is_pinned=is_pinned)
-    elif not _has_disk(pool_rendering.documents) and _drops_the_disk(pool_rendering):
+        yield from _check_sidero_servers(successor, config, pool_rendering, names_one_server=names_one_server)
+    elif not _has_disk(pool_rendering.documents) and _patches_may_drop_disk(pool_rendering):
         # It is only a warning, because a machine that boots from a disk image installs nothing.
         text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
         text += "; a server that boots from the network needs one"
@@ -44,14 +47,14 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
 
 
 def _check_sidero_servers(
-    successor: Successor, config: ConfigObject, pool_rendering: RenderedConfig, *, is_pinned: bool
+    successor: Successor, config: ConfigObject, pool_rendering: RenderedConfig, *, names_one_server: bool
 ) -> Iterator[RuleFinding]:
     """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too.
 
-    `is_pinned` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
+    `names_one_server` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
     """
     known_server_count, servers_without_disk = _survey_servers(successor)
-    knows_class_patches = is_pinned or successor.server_class is not None
+    knows_class_patches = names_one_server or successor.server_class is not None
     has_all_patches = config.is_certain and knows_class_patches and known_server_count > 0
     if not has_all_patches:
         if not _has_disk(pool_rendering.documents):
@@ -91,7 +94,7 @@ def _has_disk(documents: Documents) -> bool:
     return bool(install.text("disk") or install.at("diskSelector"))
 
 
-def _drops_the_disk(rendering: RenderedConfig) -> bool:
+def _patches_may_drop_disk(rendering: RenderedConfig) -> bool:
     """Return whether a patch replaces machine.install, or whether a disk was set before some patch."""
     for patch in rendering.patches:
         for document in patch.documents:

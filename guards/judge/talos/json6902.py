@@ -44,8 +44,8 @@ def apply_operation(document: YamlNode, operation: YamlNode) -> YamlNode:
 
 
 def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) -> YamlNode:
-    source = _split_pointer(operation.text("from"))
-    value = _value_at(document, source) if source else None
+    source_path = _split_pointer(operation.text("from"))
+    value = _value_at(document, source_path) if source_path else None
     if value is None:
         # The source may be a value that Talos generates. A dummy can take its place, unless the target is a whole
         # section, or a field whose value a rule examines.
@@ -54,7 +54,7 @@ def _move_or_copy(document: YamlNode, path: Sequence[str], operation: YamlNode) 
             raise UnpredictablePatch
         value = YamlNode("generated", operation.place)
     elif operation.text("op") == "move":
-        document = _without_value(document, source, operation)
+        document = _without_value(document, source_path, operation)
     return _with_value(document, path, value, operation)
 
 

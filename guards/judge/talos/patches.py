@@ -44,16 +44,16 @@ def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[PatchF
 
 def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[PatchFault]:
     """Yield the faults of a strategic merge patch. `check_keys` also checks the keys within each section."""
-    keys = document.entries()
-    if not keys:
+    entries = document.entries()
+    if not entries:
         yield PatchFault(document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}")
-    elif "kind" in keys or "apiVersion" in keys:
+    elif "kind" in entries or "apiVersion" in entries:
         if not document.text("apiVersion") or not document.text("kind"):
             yield PatchFault(document, "a Talos document needs both apiVersion and kind; this patch has only one")
     elif document.text("$patch"):
         yield PatchFault(document, f"$patch of everything {_REMOVES_CONFIG_TEXT}")
     else:
-        for key, node in keys.items():
+        for key, node in entries.items():
             if key not in SECTIONS:
                 sections = ", ".join(SECTIONS)
                 yield PatchFault(
@@ -94,14 +94,14 @@ def _operation_faults(operation: YamlNode) -> Iterator[PatchFault]:
     """Yield the first fault of one JSON6902 operation, if it has any."""
     verb = operation.text("op")
     path = operation.text("path")
-    source = operation.at("from")
+    from_node = operation.at("from")
     if verb not in JSON6902_VERBS or "path" not in operation.entries():
         yield PatchFault(operation, f"an operation needs an op ({', '.join(JSON6902_VERBS)}) with a path")
     elif path and not path.startswith("/"):
         yield PatchFault(operation, "the path of an operation must begin with /")
     elif verb in ("add", "replace") and "value" not in operation.entries():
         yield PatchFault(operation, f"the {verb} operation has no value")
-    elif verb == "move" and source and source.text() in _ROOT_PATHS:
-        yield PatchFault(operation, f"move of {source.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
+    elif verb == "move" and from_node and from_node.text() in _ROOT_PATHS:
+        yield PatchFault(operation, f"move of {from_node.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
     elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
         yield PatchFault(operation, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}")

@@ -2,6 +2,9 @@
 
 talosctl applies the patches to a base configuration, which it generates or takes from the TalosConfig's `data`.
 Whatever it cannot judge, such as a value that is still a placeholder, is reported as not checked.
+
+A `Successor` describes that next machine. A *rendering* has the patches that apply to it, which can include those of
+one Sidero Server. The text of a NOT_CHECKED finding names what could not be checked.
 """
 
 from collections.abc import Iterator
@@ -28,28 +31,29 @@ def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> I
     declares_version = is_generated(config) and bool(config.spec.text("talosVersion"))
     if declares_version and rendering.target_talos_version is None:
         return  # talosVersion cannot be parsed, so what the provider would generate is unknown
-    if reason := _reason_to_skip(successor, config, rendering):
+    if unchecked_subject := _reason_to_skip(successor, config, rendering):
         has_user_patches = any(not patch.is_set_by_provider for patch in rendering.patches)
         if has_user_patches:
-            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, reason)
+            yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, unchecked_subject)
         return
     yield from _validate_patches(successor, config, rendering)
 
 
 def _validate_patches(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     patches = _patches_to_apply(rendering)
+    # The base is wrapped as a patch, so that it is blanked and reported in the same way.
     base = build_base(successor, config, rendering)
     base_node = config.spec.at(DATA_FIELD) or config.spec
     base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.config_text)
-    inputs = [base_patch, *patches]
-    originals = [patch.text for patch in inputs]
-    blanked_texts = [_blanked_text(successor, patch) for patch in inputs]
-    if blanked_texts != originals:
-        text = "the values in Talos patches that are placeholders or encrypted"
-        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
+    base_and_patches = [base_patch, *patches]
+    original_texts = [patch.text for patch in base_and_patches]
+    blanked_texts = [_blanked_text(successor, patch) for patch in base_and_patches]
+    if blanked_texts != original_texts:
+        unchecked_subject = "the values in Talos patches that are placeholders or encrypted"
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, unchecked_subject)
 
     try:
-        verdict = get_verdict(successor, base, originals, blanked_texts)
+        verdict = get_verdict(successor, base, original_texts, blanked_texts)
     except TalosctlUnavailable as error:
         yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
@@ -68,7 +72,7 @@ def _blanked_text(successor: Successor, patch: Patch) -> str:
 
 
 def _patches_to_apply(rendering: RenderedConfig) -> list[Patch]:
-    patches = [patch for patch in rendering.patches if patch.name != DATA_FIELD]  # that is the base
+    patches = [patch for patch in rendering.patches if patch.name != DATA_FIELD]  # `data` is the base, not a patch
     if any(patch.is_json6902 for patch in patches):
         return patches
     # Only a JSON6902 patch can refer to the cluster's network. Without it, clusters can share a cached result.

@@ -53,6 +53,7 @@ def rejection_finding(
 
 
 def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosctl_version: MinorVersion) -> str:
+    """Return a sentence to append to a vague rejection, with the commands that show talosctl's whole message."""
     machine_type = "controlplane" if successor.is_control_plane else "worker"
     talos_version = format_minor_version(rendering.target_talos_version or talosctl_version)
     return (
@@ -68,7 +69,7 @@ def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch
     versions = []
     for applied_patch in rendering.patches:
         versions += [parse_minor_version(tag) for tag in _INSTALLER_TAG.findall(applied_patch.text)]
-    if not versions:
+    if not versions:  # no patch names an installer, so go by the features that this patch uses
         versions = [feature.min_talos_version for feature in find_new_features(patch)]
     versions.append(declared_talos_version(successor))
     known_versions = [version for version in versions if version]

@@ -1,6 +1,8 @@
 """Interpret the API server's responses. Only a document of exactly the expected kind is a success.
 
 An `action` describes the request at the start of an error message, as in `get machines default/cp-1`.
+
+An unexpected response raises `Unreachable`, as no response does, because neither tells anything about the object.
 """
 
 from typing import Any
@@ -58,7 +60,7 @@ def verify_deletion(response: Response, action: str, api_version: str, kind: str
         return
 
     obj = _require_kind(body, action, api_version, kind)
-    actual_uid = require_metadata(obj, action, namespace=CLUSTER_WIDE).get("uid")
+    actual_uid = require_metadata(obj, action, namespace=CLUSTER_WIDE).get("uid")  # accepts any namespace
     if actual_uid != uid:
         raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(actual_uid))}, expected {uid}")
 

@@ -79,7 +79,7 @@ class RequestSender:
         error raises an exception, but the status codes listed in `allowed_statuses` are returned to the caller.
         """
         deadline = deadline or self.new_deadline()
-        renewed = False
+        has_reloaded_credentials = False
         attempts = count()
         while True:
             attempt = next(attempts)
@@ -90,8 +90,8 @@ class RequestSender:
                 self._pause_or_raise(error, attempt, deadline)
                 continue
 
-            if response.status == 401 and not renewed:  # the credentials may have expired
-                renewed = True
+            if response.status == 401 and not has_reloaded_credentials:  # the credentials may have expired
+                has_reloaded_credentials = True
                 self.connection.reload_credentials()
             elif response.status in answers.TRANSIENT_STATUSES:
                 retry_after = parse_retry_after(response.headers)

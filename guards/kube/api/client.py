@@ -103,6 +103,7 @@ class Client:
         return self._calls.read(path, f"get {path}").body
 
     def went_back(self) -> str:
+        """Return the evidence that resourceVersions have decreased, as after a restore from a backup, or ""."""
         return self._versions.version_regression_message
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:

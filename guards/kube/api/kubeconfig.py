@@ -27,7 +27,7 @@ _MIN_SUGGESTION_SIMILARITY = 0.3
 def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
     """Return the connection for the given or current context of the given or default files.
 
-    Raise NotConfigured if invalid.
+    Raise NotConfigured if a file or the context is missing or invalid.
     """
     files = _find_files(kubeconfig, environ)
     documents = [_read_kubeconfig(path) for path in files]
@@ -35,22 +35,24 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
     path_list = os.pathsep.join(str(path) for path in files)
 
     current_contexts = [document["current-context"] for document in documents if document.get("current-context")]
-    overridden: tuple[str, ...] = ()
+    overridden_contexts: tuple[str, ...] = ()
     if not context and current_contexts:
         context = current_contexts[0]  # as with kubectl, the first file wins
-        overridden = tuple(str(name) for name in current_contexts if name != context)
-    chosen = _require_context(context, sorted(namespaces), path_list)
+        overridden_contexts = tuple(str(name) for name in current_contexts if name != context)
+    context_name = _require_context(context, sorted(namespaces), path_list)
 
-    context_label = f"context {chosen}"
-    user_name = _find_entry(documents, "context", chosen).get("user")
+    context_label = f"context {context_name}"
+    user_name = _find_entry(documents, "context", context_name).get("user")
     user = _find_entry(documents, "user", user_name)
     headers = impersonation_headers(user, context_label)
 
     def load() -> Endpoint:
-        endpoint = load_endpoint(path_list, chosen)
+        endpoint = load_endpoint(path_list, context_name)
         return replace(endpoint, proxy_url=proxies.select_proxy(endpoint, environ, context_label), headers=headers)
 
-    return Connection(context=chosen, namespace=namespaces[chosen], load=load, overridden_contexts=overridden)
+    return Connection(
+        context=context_name, namespace=namespaces[context_name], load=load, overridden_contexts=overridden_contexts
+    )
 
 
 def _require_context(name: str | None, known_names: list[str], path_list: str) -> str:
@@ -78,11 +80,11 @@ def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path
     paths = [Path(part).expanduser() for part in path_list.split(os.pathsep) if part]
     if not paths:
         paths = [Path("~/.kube/config").expanduser()]
-    existing = [path for path in paths if path.is_file()]
-    if not existing:
+    existing_paths = [path for path in paths if path.is_file()]
+    if not existing_paths:
         problem = f"KUBECONFIG={path_list} names no existing file" if path_list else "there is no ~/.kube/config"
         raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
-    return existing
+    return existing_paths
 
 
 def _read_kubeconfig(path: Path) -> dict[str, Any]:

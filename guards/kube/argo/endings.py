@@ -71,7 +71,7 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 
     The step that would report this may have lost its pod, which alone would look like an accident.
     """
-    if any(hooks.failure_message for hooks in read_hook_runs(nodes_by_id(workflow))):
+    if any(hook_run.failure_message for hook_run in read_hook_runs(nodes_by_id(workflow))):
         return True
 
     approval = find_requested_approval(workflow)
@@ -80,10 +80,10 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 
     # At its deadline, Argo ends the pods with the same signal as an eviction.
     started_at = get_time(workflow, "status", "startedAt")
-    deadline = read_active_deadline(workflow)
-    if not started_at or not deadline:
+    time_limit = read_active_deadline(workflow)
+    if not started_at or not time_limit:
         return False
-    return ended_at >= started_at + deadline
+    return ended_at >= started_at + time_limit
 
 
 def _classify_deliberate_end(result: Result) -> Ending:

@@ -62,7 +62,7 @@ def describe_hook_failure(nodes: Object, group_id: str, hook_phase: Phase) -> tu
 def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
     """Return the hook that failed first, such as `afterMachine hook purge`, and the ID of its last pod's Argo node.
 
-    None if no hook has failed, or if that hook is a storage step, which states its cause itself.
+    None if no hook has failed, if that hook had no pod, or if it is a storage step, which states its cause itself.
     """
     failed_hooks = []
     for group_id, hook_phase in iter_hook_groups(nodes):
@@ -88,17 +88,17 @@ def _find_failed_hook(nodes: Object, group_id: str, hook_phase: Phase) -> _Faile
 
     prefix = descendant_prefix(group)
     descendants = [node for node in nodes.values() if get_str(node, "name").startswith(prefix)]
-    hook = next((node for node in descendants if _is_failed_hook_of(node, group_id)), None)
-    if hook is None:
+    hook_node = next((node for node in descendants if _is_failed_hook_of(node, group_id)), None)
+    if hook_node is None:
         return None
 
-    hook_path = get_str(hook, "name")
-    hook_nodes = (node for node in descendants if get_str(node, "name").startswith(hook_path))
-    pods = [node for node in hook_nodes if node["type"] == "Pod"]
+    hook_path = get_str(hook_node, "name")
+    hook_subtree = (node for node in descendants if get_str(node, "name").startswith(hook_path))
+    pods = [node for node in hook_subtree if node["type"] == "Pod"]
     failed_pods = [pod for pod in pods if get_str(pod, "phase") in FAILED_PHASES]
-    last_failed = max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook)
+    last_attempt = max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook_node)
     hook_name = hook_path.rpartition(".")[2]
-    return _FailedHook(title=f"{hook_phase} hook {hook_name}", node=last_failed)
+    return _FailedHook(title=f"{hook_phase} hook {hook_name}", node=last_attempt)
 
 
 def _is_failed_hook_of(node: Object, group_id: str) -> bool:

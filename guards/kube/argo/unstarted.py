@@ -71,6 +71,15 @@ def explain_unstarted_pods(
     return workflow | {"status": status}
 
 
+def pending_duration(node: Object, now: datetime) -> timedelta:
+    """Return for how long a node's pod has been waiting to start. Zero for any other node."""
+    is_pending_pod = get_str(node, "type") == "Pod" and get_str(node, "phase") == "Pending"
+    if not is_pending_pod or node.get("synchronizationStatus"):  # a node that waits for a lock has no pod yet
+        return timedelta(0)
+    pending_since = get_time(node, "startedAt")
+    return now - pending_since if pending_since else timedelta(0)
+
+
 def _list_events(cluster: EventLister, workflow: Object) -> list[_Event]:
     """Return the Events in the Workflow's namespace, or none if they cannot be read."""
     try:
@@ -81,20 +90,11 @@ def _list_events(cluster: EventLister, workflow: Object) -> list[_Event]:
 
 def _find_cause(node_id: str, node: Object, events: list[_Event]) -> str:
     """Return the most detailed warning that still applies to the node's pod, or else Argo's message."""
-    name, _, number = node_id.rpartition("-")  # the pod is named NAME-NUMBER or NAME-TEMPLATE-NUMBER
-    pod_events = [event for event in events if event.pod.startswith(name) and event.pod.endswith(f"-{number}")]
+    workflow_name, _, number = node_id.rpartition("-")  # the pod is named NAME-NUMBER or NAME-TEMPLATE-NUMBER
+    pod_events = [event for event in events if event.pod.startswith(workflow_name) and event.pod.endswith(f"-{number}")]
     # Once the pod has timed out, Argo's message no longer gives the cause.
     argo_message = get_str(node, "message") if get_str(node, "phase") == "Pending" else ""
     return max(_unresolved_warnings(pod_events), key=len, default=argo_message)
-
-
-def pending_duration(node: Object, now: datetime) -> timedelta:
-    """Return for how long a node's pod has been waiting to start. Zero for any other node."""
-    is_pending_pod = get_str(node, "type") == "Pod" and get_str(node, "phase") == "Pending"
-    if not is_pending_pod or node.get("synchronizationStatus"):  # a node that waits for a lock has no pod yet
-        return timedelta(0)
-    since = get_time(node, "startedAt")
-    return now - since if since else timedelta(0)
 
 
 def _may_not_have_started(node: Object) -> bool:

@@ -3,6 +3,9 @@
 Each Machine is assigned to its pool by its owner references, such as Machine -> MachineSet -> MachineDeployment. Owners
 are matched by UID, because a recreated object can have the same name. A Machine whose owners lead to no pool is kept,
 with an `orphan_reason`.
+
+Why a Machine is outdated comes from the adapter's `Assessment` for the control plane, and from `WorkerOwners`, an
+index of the MachineDeployments and MachineSets, for the workers.
 """
 
 from collections.abc import Iterator
@@ -47,46 +50,50 @@ def assemble_snapshot(objects: ParsedObjects, taken_at: datetime, server_ahead: 
         pools.append(build_worker_pool(deployment, owners, objects.cluster.topology))
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
-    is_legacy_capi = not any(row.health for row in objects.machines)
+    is_legacy_capi = not any(parsed.health for parsed in objects.machines)
     machines = []
     for machine in objects.machines:
         membership = _find_membership(machine, objects, owners, assessment)
         machines.append(_build_machine(machine, membership, owners, is_legacy_capi))
 
-    machine_labels = [(row.name, row.labels) for row in objects.machines]
+    names_and_labels = [(parsed.name, parsed.labels) for parsed in objects.machines]
     return Snapshot(
         taken_at=taken_at,
         cluster=objects.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
         machines=tuple(sorted(machines, key=lambda machine: machine.name)),
         notes=(*_version_notes(objects, is_legacy_capi), *assessment.notes),
-        machine_health_checks=match_health_checks(objects.health_checks, objects.cluster.name, machine_labels),
+        machine_health_checks=match_health_checks(objects.health_checks, objects.cluster.name, names_and_labels),
         server_clock_offset=server_ahead,
     )
 
 
 def _version_notes(objects: ParsedObjects, is_legacy_capi: bool) -> Iterator[str]:
-    if is_legacy_capi and any(row.legacy_health for row in objects.machines):
+    if is_legacy_capi and any(parsed.legacy_health for parsed in objects.machines):
         yield (
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
             "upgrade to see deleting and provisioning states"
         )
 
 
-def _build_machine(row: ParsedMachine, membership: _Membership, owners: WorkerOwners, is_legacy_capi: bool) -> Machine:
+def _build_machine(
+    parsed: ParsedMachine, membership: _Membership, owners: WorkerOwners, is_legacy_capi: bool
+) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
-    reported_health = row.health
+    reported_health = parsed.health
     if reported_health is None and is_legacy_capi:
-        reported_health = row.legacy_health
+        reported_health = parsed.legacy_health
     health = reported_health or UNKNOWN_HEALTH
 
-    facts = {name: getattr(row, name) for name in _COPIED_FIELDS}
+    copied_fields = {name: getattr(parsed, name) for name in _COPIED_FIELDS}
     # A stale status does not show whether the kubelet is reporting now.
-    facts["is_kubelet_unresponsive"] = row.is_kubelet_unresponsive and not health.is_status_stale
-    has_only_legacy_conditions = reported_health is None and row.has_only_legacy_conditions and bool(row.node_name)
+    copied_fields["is_kubelet_unresponsive"] = parsed.is_kubelet_unresponsive and not health.is_status_stale
+    has_only_legacy_conditions = (
+        reported_health is None and parsed.has_only_legacy_conditions and bool(parsed.node_name)
+    )
     return Machine(
-        **facts,
-        scope=Scope.CONTROL_PLANE if row.is_control_plane else Scope.WORKERS,
+        **copied_fields,
+        scope=Scope.CONTROL_PLANE if parsed.is_control_plane else Scope.WORKERS,
         pool=membership.pool,
         orphan_reason=membership.orphan_reason,
         ready_status=health.ready_condition.status,
@@ -97,7 +104,7 @@ def _build_machine(row: ParsedMachine, membership: _Membership, owners: WorkerOw
         is_connection_down=health.is_connection_down,
         available_status=health.available_status,
         outdated_reasons=membership.outdated_reasons,
-        machine_set_uid=row.owner.uid if row.owner.uid in owners.sets else "",
+        machine_set_uid=parsed.owner.uid if parsed.owner.uid in owners.sets else "",
     )
 
 

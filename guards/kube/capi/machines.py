@@ -101,27 +101,29 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
     conditions_path = CONDITIONS_PATH[version]
-    has_new_conditions = bool(get_list(machine, *conditions_path))
+    has_v1beta2_conditions = bool(get_list(machine, *conditions_path))
     # The legacy conditions stand in only for a Machine that has no v1beta2-style ones.
-    has_only_legacy_conditions = bool(get_list(machine, *LEGACY_CONDITIONS_PATH[version])) and not has_new_conditions
+    has_only_legacy_conditions = (
+        bool(get_list(machine, *LEGACY_CONDITIONS_PATH[version])) and not has_v1beta2_conditions
+    )
     has_legacy_health = version == "v1beta1" and has_only_legacy_conditions
 
     deleting_since = get_time(machine, "metadata", "deletionTimestamp")
-    deleting = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
+    deleting_condition = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
     node_name = get_str(machine, "status", "nodeRef", "name")
     infrastructure_ready = is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
 
     is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
-    scope: Role = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
-    required_types = required_condition_types(required_conditions, scope)
+    role: Role = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
+    required_types = required_condition_types(required_conditions, role)
     awaits_bootstrap_data = not node_name and causes.awaits_bootstrap_data(machine, version)
 
-    update = read_in_place_update(machine, conditions_path)
+    in_place_update = read_in_place_update(machine, conditions_path)
     node_ready = node_ready_condition(machine, version)
-    pause = get_condition(machine, conditions_path, "Paused")
+    paused_condition = get_condition(machine, conditions_path, "Paused")
     requirements = [get_condition(machine, conditions_path, name) for name in required_types]
     transition_times = [
-        condition.last_transition_at for condition in (pause, *requirements) if condition.last_transition_at
+        condition.last_transition_at for condition in (paused_condition, *requirements) if condition.last_transition_at
     ]
 
     return ParsedMachine(
@@ -134,10 +136,10 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         owner=get_owner(machine),
         created_at=creation_time(machine),
         deleting_since=deleting_since,
-        deletion_message=_describe_deletion(deleting),
-        teardown=read_teardown(machine, deleting) if deleting_since else None,
+        deletion_message=_describe_deletion(deleting_condition),
+        teardown=read_teardown(machine, deleting_condition) if deleting_since else None,
         # Health and provisioning
-        health=read_health(machine, conditions_path) if has_new_conditions else None,
+        health=read_health(machine, conditions_path) if has_v1beta2_conditions else None,
         legacy_health=read_legacy_health(machine) if has_legacy_health else None,
         has_only_legacy_conditions=has_only_legacy_conditions,
         node_name=node_name,
@@ -151,10 +153,10 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         bootstrap_config_name=get_str(machine, "spec", "bootstrap", "configRef", "name"),
         infrastructure_ref=parse_reference(machine, "spec", "infrastructureRef"),
         # In-place updates
-        in_place_update_message=update.progress_message,
-        outdated_kubelet_version=outdated_kubelet_version(machine) if update.changed_at else "",
-        update_failed=update.has_failed,
-        update_changed_at=update.changed_at,
+        in_place_update_message=in_place_update.progress_message,
+        outdated_kubelet_version=outdated_kubelet_version(machine) if in_place_update.changed_at else "",
+        update_failed=in_place_update.has_failed,
+        update_changed_at=in_place_update.changed_at,
         # Availability, and the state of the host and the Node
         unmet_condition_messages=tuple(_unmet_conditions(machine, conditions_path, required_types)),
         paused=get_annotation(machine, PAUSED_ANNOTATION) is not None,
@@ -166,9 +168,11 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         has_host=has_host(machine, version),
         server_name=read_sidero_server(machine),
         was_never_available=was_never_available(machine, conditions_path),
-        was_node_never_ready=_was_node_never_ready(machine, node_ready, was_updated=update.changed_at is not None),
-        was_paused=_was_paused(machine, pause),
-        has_paused_condition=pause.status is Ready.TRUE,
+        was_node_never_ready=_was_node_never_ready(
+            machine, node_ready, was_updated=in_place_update.changed_at is not None
+        ),
+        was_paused=_was_paused(machine, paused_condition),
+        has_paused_condition=paused_condition.status is Ready.TRUE,
         conditions_changed_at=max(transition_times, default=None),
         certificates_expire_at=get_time(machine, "status", "certificatesExpiryDate"),
         # Marks that operators and other controllers have set
@@ -231,8 +235,8 @@ def _unmet_conditions(
         if not requirement.is_present:
             yield f"{condition_type} is missing"
         elif requirement.status is not Ready.TRUE:
-            why = describe_condition(condition_type, requirement, MAX_REASON_CHARS)
-            yield f"{condition_type} is {requirement.status}: {why}".removesuffix(": ")
+            description = describe_condition(condition_type, requirement, MAX_REASON_CHARS)
+            yield f"{condition_type} is {requirement.status}: {description}".removesuffix(": ")
 
 
 def _was_paused(machine: Object, paused: Condition) -> bool:

@@ -65,7 +65,7 @@ class Observer:
 
     Its burst allowance is refilled whenever a machine makes progress.
     """
-    _relisted_at: datetime | None = None
+    _fully_relisted_at: datetime | None = None
     _watched_kinds: frozenset[Kind] = frozenset()
     _disrupted_scopes: frozenset[Scope] = frozenset()
     """The parts of the cluster (control plane, workers) in which a machine has been seen deleting or not Ready.
@@ -73,7 +73,7 @@ class Observer:
     Their pools are read even if the run does not roll them out. For example, a workers-only run also reads the control
     plane once a control-plane machine is down.
     """
-    _access_error: str = ""
+    _unreadable_pools_note: str = ""
     """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
@@ -92,7 +92,7 @@ class Observer:
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
         now = self.clock.now()
-        after_failure = self._last_poll_failed
+        follows_failed_poll = self._last_poll_failed
         self._last_poll_failed = True  # reset below, unless a request raises
 
         self._invalidate_cache(changed, now)
@@ -108,9 +108,9 @@ class Observer:
         snapshot = assemble_snapshot(self._read_objects(), now, self.clock.server_ahead())
         snapshot = add_provider_limits(snapshot, self.parameters)
         snapshot = with_exemptions(snapshot, self.parameters)
-        if self._access_error:
-            snapshot = replace(snapshot, notes=(*snapshot.notes, self._access_error))
-        if after_failure:
+        if self._unreadable_pools_note:
+            snapshot = replace(snapshot, notes=(*snapshot.notes, self._unreadable_pools_note))
+        if follows_failed_poll:
             snapshot = replace(snapshot, follows_observation_gap=True)
 
         self._last_poll_failed = False
@@ -132,10 +132,10 @@ class Observer:
 
     def _invalidate_cache(self, changed: Iterable[Kind], now: datetime) -> None:
         """Drop the kinds that this poll must read again: those that may have changed, and periodically all."""
-        if self._relisted_at is None or now - self._relisted_at >= FULL_RELIST_INTERVAL:
+        if self._fully_relisted_at is None or now - self._fully_relisted_at >= FULL_RELIST_INTERVAL:
             self._cache.invalidate(self.polled_kinds)
             self._infrastructure_reader.clear_forbidden_errors()
-            self._relisted_at = now
+            self._fully_relisted_at = now
         self._cache.invalidate(changed)
         self._cache.invalidate(ALWAYS_READ_KINDS)
 
@@ -152,25 +152,26 @@ class Observer:
                 scope = Scope.CONTROL_PLANE if machine.is_control_plane else Scope.WORKERS
                 self._disrupted_scopes |= {scope}
 
-        if self._access_error or self._disrupted_scopes.issubset(scopes):
+        if self._unreadable_pools_note or self._disrupted_scopes.issubset(scopes):
             return objects
         try:
             return self._read_scopes(SCOPES)
         except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
             raise
         except (Forbidden, NotServed) as error:
-            self._access_error = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
+            self._unreadable_pools_note = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
             return objects
 
     def _read_scopes(self, scopes: Collection[Scope]) -> ParsedObjects:
         """Read the Cluster, all its Machines and MachineHealthChecks, and the pools of the given scopes."""
-        facts = self._cache.get_or_load(CLUSTER, self._get_cluster)
-        reference = facts.control_plane_ref if Scope.CONTROL_PLANE in scopes else None
-        control_plane = self._control_plane_reader.read(reference, self.parameters)
+        cluster_facts = self._cache.get_or_load(CLUSTER, self._get_cluster)
+        control_plane_ref = cluster_facts.control_plane_ref if Scope.CONTROL_PLANE in scopes else None
+        control_plane = self._control_plane_reader.read(control_plane_ref, self.parameters)
         machines = self._cache.list_all(MACHINE, self._parse_machine)
         if self._control_plane_reader.may_be_upgraded(control_plane, machines):
+            # The provider itself may have been upgraded, so detect it again.
             self._control_plane_reader.forget_provider()
-            control_plane = self._control_plane_reader.read(reference, self.parameters)
+            control_plane = self._control_plane_reader.read(control_plane_ref, self.parameters)
         self._control_plane_reader.remember_generation(control_plane)
 
         events = None
@@ -182,7 +183,7 @@ class Observer:
 
         workers = self._worker_reader.read(machines) if Scope.WORKERS in scopes else WorkerObjects()
         return ParsedObjects(
-            cluster=facts,
+            cluster=cluster_facts,
             control_plane=control_plane,
             deployments=workers.deployments,
             machine_sets=workers.machine_sets,
@@ -196,10 +197,10 @@ class Observer:
 
     def _list_health_checks(self) -> list[ParsedHealthCheck]:
         namespace = self.parameters.cluster_namespace
-        cache = {} if self.shared_health_checks is None else self.shared_health_checks
-        if namespace not in cache:
-            cache[namespace] = self._cache.list_all(MACHINE_HEALTH_CHECK, parse_health_check, labels="")
-        return cache[namespace]
+        checks_by_namespace = {} if self.shared_health_checks is None else self.shared_health_checks
+        if namespace not in checks_by_namespace:
+            checks_by_namespace[namespace] = self._cache.list_all(MACHINE_HEALTH_CHECK, parse_health_check, labels="")
+        return checks_by_namespace[namespace]
 
     def _get_cluster(self) -> ClusterFacts:
         try:

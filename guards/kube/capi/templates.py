@@ -59,13 +59,13 @@ def parse_machine_template(owner: Object) -> MachineTemplate:
     return MachineTemplate(
         version=get_str(owner, *_VERSION_PATH),
         bootstrap_ref=parse_reference(owner, *_BOOTSTRAP_PATH),
-        data_secret_name=_read_data_secret(owner),
+        data_secret_name=_read_data_secret_name(owner),
         infrastructure_ref=parse_reference(owner, *_INFRASTRUCTURE_PATH),
         failure_domain=get_str(owner, *_FAILURE_DOMAIN_PATH),
     )
 
 
-def _read_data_secret(owner: Object) -> str | None:
+def _read_data_secret_name(owner: Object) -> str | None:
     if get_field(owner, *_DATA_SECRET_PATH) is None:
         return None
     return get_str(owner, *_DATA_SECRET_PATH)
@@ -81,10 +81,10 @@ def template_fingerprint(template: MachineTemplate, rollout_after: datetime | No
 
 def template_differences(actual: MachineTemplate, desired: MachineTemplate) -> tuple[str, ...]:
     """Return one entry per differing template field, such as `version v1.35.0, wanted v1.35.1`."""
-    return tuple(_template_differences(actual, desired))
+    return tuple(_describe_differences(actual, desired))
 
 
-def _template_differences(actual: MachineTemplate, desired: MachineTemplate) -> Iterator[str]:
+def _describe_differences(actual: MachineTemplate, desired: MachineTemplate) -> Iterator[str]:
     if actual.version != desired.version:
         yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
     if actual.bootstrap_ref != desired.bootstrap_ref:
@@ -101,18 +101,18 @@ def _template_differences(actual: MachineTemplate, desired: MachineTemplate) -> 
 
 def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -> tuple[str, ...]:
     """Return what a revert to the earlier template must restore, in the words of the pool's manifest."""
-    values = []
+    values_to_restore = []
     if earlier.version != current.version:
-        values.append(f"version {earlier.version or 'absent'}")
+        values_to_restore.append(f"version {earlier.version or 'absent'}")
     if earlier.bootstrap_ref != current.bootstrap_ref and earlier.bootstrap_ref.name:
-        values.append(f"{earlier.bootstrap_ref.kind} {earlier.bootstrap_ref.name}")
+        values_to_restore.append(f"{earlier.bootstrap_ref.kind} {earlier.bootstrap_ref.name}")
     if earlier.data_secret_name != current.data_secret_name:
-        values.append(f"dataSecretName {_format_secret_name(earlier.data_secret_name)}")
+        values_to_restore.append(f"dataSecretName {_format_secret_name(earlier.data_secret_name)}")
     if earlier.infrastructure_ref != current.infrastructure_ref:
-        values.append(f"{earlier.infrastructure_ref.kind} {earlier.infrastructure_ref.name}")
+        values_to_restore.append(f"{earlier.infrastructure_ref.kind} {earlier.infrastructure_ref.name}")
     if earlier.failure_domain != current.failure_domain:
-        values.append(f"failureDomain {earlier.failure_domain or 'absent'}")
-    return tuple(values)
+        values_to_restore.append(f"failureDomain {earlier.failure_domain or 'absent'}")
+    return tuple(values_to_restore)
 
 
 def _format_secret_name(name: str | None) -> str:

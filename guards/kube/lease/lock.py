@@ -83,7 +83,7 @@ class LeaseLock:
         Recreating the Lease would also reset the count of reboots and deletes that limits remediation.
         """
         if self.is_held or self.lost_reason:
-            return self.lost_reason
+            return self.lost_reason  # None if the Lease is already held
 
         lease = self._read()
         try:
@@ -106,7 +106,7 @@ class LeaseLock:
             return None
 
         self.previous_state = parse_lease_state(lease)
-        if was_held_by(self.previous_state, self.holder_identity):
+        if was_held_by(self.previous_state, self.holder_identity):  # this run had the Lease, and has lost it
             return self._mark_lost(f"is no longer held by this run (holder: {holder or 'none'})")
 
         if holder:
@@ -145,11 +145,11 @@ class LeaseLock:
             try:
                 self._lease = self._cluster.update(LEASE, self._namespace, body)
             except (Conflict, NotFound):
-                before = self._lease
+                previous_lease = self._lease
                 self._reread()
                 # The `stop` command and the backstop job may write the request annotation without holding the Lease.
                 # If nothing else has changed, the write can safely be repeated.
-                if not bodies.differs_only_in_request(before, self._lease):
+                if not bodies.differs_only_in_request(previous_lease, self._lease):
                     raise Conflict(f"Lease {self._name} was modified concurrently") from None
             else:
                 self._lease_state = lease_state
@@ -157,11 +157,11 @@ class LeaseLock:
 
     def confirm_unchanged(self) -> bool:
         """Reread the Lease and return whether it is unchanged. Raise `LeaseLost` if this run no longer holds it."""
-        old_version = self._known_version()
+        old_version = self._known_resource_version()
         self._reread()
-        return bool(old_version) and self._known_version() == old_version
+        return bool(old_version) and self._known_resource_version() == old_version
 
-    def _known_version(self) -> str:
+    def _known_resource_version(self) -> str:
         """Return the resourceVersion of the Lease as last read or written. Empty if it was never held."""
         if self._lease is None:
             return ""

@@ -41,40 +41,40 @@ class KubeadmAdapter(Adapter):
 
     def read(self, control_plane: Object) -> ControlPlaneState:
         conditions = conditions_by_type(control_plane, CONDITIONS_PATH[self.version])
-        external_etcd = bool(get_dict(control_plane, *_EXTERNAL_ETCD_PATH))
-        health_types = (_COMPONENTS_HEALTHY,) if external_etcd else (_ETCD_HEALTHY, _COMPONENTS_HEALTHY)
-        health = {name: conditions.get(name, MISSING_CONDITION) for name in health_types}
+        has_external_etcd = bool(get_dict(control_plane, *_EXTERNAL_ETCD_PATH))
+        health_types = (_COMPONENTS_HEALTHY,) if has_external_etcd else (_ETCD_HEALTHY, _COMPONENTS_HEALTHY)
+        health_conditions = {name: conditions.get(name, MISSING_CONDITION) for name in health_types}
 
         # Find out whether KCP has seen the current spec. status.observedGeneration cannot show that, because it lags
         # while the gate holds a removal. Use the condition that KCP sets right after the Machines' UpToDate instead.
         generation = get_int(control_plane, "metadata", "generation")
-        is_current = health[_COMPONENTS_HEALTHY].observed_generation == generation
+        has_seen_current_spec = health_conditions[_COMPONENTS_HEALTHY].observed_generation == generation
         stale_reason = ""
-        if not is_current:
+        if not has_seen_current_spec:
             stale_reason = f"its controller has not compared the machines with generation {generation} yet"
 
-        is_etcd_healthy = external_etcd or health[_ETCD_HEALTHY].status is Ready.TRUE
+        is_etcd_healthy = has_external_etcd or health_conditions[_ETCD_HEALTHY].status is Ready.TRUE
         expiry_days = get_int(control_plane, *_ROLLOUT_BEFORE_PATH[self.version], "certificatesExpiryDays") or 0
         return ControlPlaneState(
             version=require_str(control_plane, *self.version_path),
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
-            etcd_healthy=is_current and is_etcd_healthy,
-            health_problems=tuple(_health_problems(health)),
+            etcd_healthy=has_seen_current_spec and is_etcd_healthy,
+            health_problems=tuple(_health_problems(health_conditions)),
             blocked_reason=scaling_blocked_reason(control_plane, self.version),
             rollout_after=get_time(control_plane, *self.rollout_after_path),
             stale_reason=stale_reason,
             rolling_out=conditions.get("RollingOut", MISSING_CONDITION).status is Ready.TRUE,
-            external_etcd=external_etcd,
+            external_etcd=has_external_etcd,
             rotates_before=timedelta(days=min(expiry_days, timedelta.max.days)),  # the API sets no maximum
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
         machines = control_plane.machines
-        outdated = {machine.name: _why_outdated(machine, control_plane) for machine in machines}
+        outdated_reasons = {machine.name: _why_outdated(machine, control_plane) for machine in machines}
         return Assessment(
-            outdated,
+            outdated_reasons,
             unknown=tuple(_reasons_for_uncertainty(control_plane)),
-            removal_order=tuple(predict_removal_order(control_plane, outdated)),
+            removal_order=tuple(predict_removal_order(control_plane, outdated_reasons)),
             expendable=tuple(machine.name for machine in machines if is_expendable(machine, control_plane)),
         )
 
@@ -106,13 +106,13 @@ def _why_outdated(machine: ControlPlaneMachine, control_plane: ControlPlane) -> 
 
 def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
     """Yield the reasons why the UpToDate conditions may not show every outdated Machine."""
-    up_to_date = {machine.name: machine.condition("UpToDate").status for machine in control_plane.machines}
+    up_to_date_by_name = {machine.name: machine.condition("UpToDate").status for machine in control_plane.machines}
     if control_plane.state.stale_reason:
         yield control_plane.state.stale_reason
     for machine in control_plane.machines:
-        if machine.has_node and not machine.deleting and up_to_date[machine.name] is Ready.UNKNOWN:
+        if machine.has_node and not machine.deleting and up_to_date_by_name[machine.name] is Ready.UNKNOWN:
             yield f"Machine {machine.name} has no UpToDate condition, which Cluster API writes since 1.9"
-    if control_plane.state.rolling_out and Ready.FALSE not in up_to_date.values():
+    if control_plane.state.rolling_out and Ready.FALSE not in up_to_date_by_name.values():
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
