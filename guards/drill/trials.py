@@ -3,6 +3,9 @@
 A *trial* starts a hook's pod before any machine is removed, to find faults such as a missing Secret. A hook that
 supports `dry_run` is really called, while for other hooks the pod only starts (see `TrialMethod`).
 
+Trials are part of a real run, and of a *drill*, which tests the setup and replaces nothing (`parameters.drill`).
+A "node" is an entry of the Argo Workflow's `status.nodes`, not a Kubernetes Node.
+
 `parameters.call` names the trials that Argo was asked to start. Each of them becomes one row of the result table.
 """
 
@@ -34,38 +37,45 @@ _SKIP_REASONS = {
     TrialMethod.REFERENCE: "not tried: a templateRef is never started",
     TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
+"""The text of the row of a hook that cannot be tried, by method."""
 
 
 def build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
     """Return a row for each trial in the call, or None while one is undecided."""
     trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
-    names = hook_names_in_call(parameters.call)
-    known_trials = [trials_by_name[name] for name in names if name in trials_by_name]
+    hook_names = hook_names_in_call(parameters.call)
+    known_trials = [trials_by_name[name] for name in hook_names if name in trials_by_name]
     trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
 
-    pods = _latest_pod_by_template(nodes)
-    rows = {}
+    pods_by_template = _latest_pod_by_template(nodes)
+    rows_by_name = {}
     for trial in trials_with_pods:
-        if trial.template not in pods:
+        if trial.template not in pods_by_template:
             continue
-        if row := _row_from_pod(trial, pods[trial.template], parameters, now):
-            rows[trial.name] = row
+        if row := _row_from_pod(trial, pods_by_template[trial.template], parameters, now):
+            rows_by_name[trial.name] = row
 
-    if _expects_more_results(trials_with_pods, pods, rows) and not _have_trials_ended(nodes, parameters.call):
+    if _expects_more_results(trials_with_pods, pods_by_template, rows_by_name) and not _have_trials_ended(
+        nodes, parameters.call
+    ):
         return None
-    return [rows.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in names]
+    return [
+        rows_by_name.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in hook_names
+    ]
 
 
-def _expects_more_results(trials: list[Trial], pods: dict[str, Object], rows: dict[str, DrillRow]) -> bool:
+def _expects_more_results(
+    trials: list[Trial], pods_by_template: dict[str, Object], rows_by_name: dict[str, DrillRow]
+) -> bool:
     """Return whether a trial that has no row yet may still get one."""
-    started = [trial for trial in trials if trial.template in pods]
-    if any(trial.name not in rows for trial in started):
+    started = [trial for trial in trials if trial.template in pods_by_template]
+    if any(trial.name not in rows_by_name for trial in started):
         return True
     # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
     # later trials may never be created.
-    if any(get_str(pods[trial.template], "phase") == "Pending" for trial in started):
+    if any(get_str(pods_by_template[trial.template], "phase") == "Pending" for trial in started):
         return False
-    return len(rows) < len(trials)
+    return len(rows_by_name) < len(trials)
 
 
 def _latest_pod_by_template(nodes: list[Object]) -> dict[str, Object]:
@@ -82,22 +92,22 @@ def _have_trials_ended(nodes: list[Object], call: str) -> bool:
     return False
 
 
-def _row_from_pod(trial: Trial, node: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
+def _row_from_pod(trial: Trial, pod: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
     """Return the result of a trial that has a pod, or None while it is undecided."""
-    message = get_str(node, "message")
-    waited = pending_duration(node, now)
-    if get_str(node, "phase") == "Succeeded":
+    message = get_str(pod, "message")
+    pending_time = pending_duration(pod, now)
+    if get_str(pod, "phase") == "Succeeded":
         detail = _SUCCESS_TEXTS[trial.method]
-        if trial.method is TrialMethod.STORAGE and get_output(node, "result"):
-            detail += "\n" + get_output(node, "result")
+        if trial.method is TrialMethod.STORAGE and get_output(pod, "result"):
+            detail += "\n" + get_output(pod, "result")
         return DrillRow(trial.title, "good", detail)
 
-    is_stuck = message.startswith(CANNOT_START_PREFIX) and waited > STUCK_POD_GRACE
-    will_never_start = parameters.drill and is_stuck
-    has_failed = get_str(node, "phase") in FAILED_PHASES
-    has_timed_out = waited.total_seconds() > trial.seconds
-    if has_failed or will_never_start or has_timed_out:
-        cause, next_command = diagnose_failure(trial, node, parameters)
+    is_stuck = message.startswith(CANNOT_START_PREFIX) and pending_time > STUCK_POD_GRACE
+    is_stuck_in_drill = parameters.drill and is_stuck
+    has_failed = get_str(pod, "phase") in FAILED_PHASES
+    has_timed_out = pending_time.total_seconds() > trial.seconds
+    if has_failed or is_stuck_in_drill or has_timed_out:
+        cause, next_command = diagnose_failure(trial, pod, parameters)
         return DrillRow(trial.title, "bad", cause, next=next_command)
     return None
 

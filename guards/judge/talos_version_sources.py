@@ -51,7 +51,7 @@ Source: talos/pkg/machinery/compatibility. A test compares this table with that 
 _TALOS_RELEASE_TAG = re.compile(r"v1\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""
-_BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
+_INITRD_VERSION = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
 """The version in the URL of an initrd. The first group matches the addresses of Talos' releases and Image Factory."""
 
 
@@ -78,6 +78,7 @@ def find_talos_version_node(successor: Successor) -> YamlNode | None:
 
 
 def find_declared_talos(successor: Successor) -> TalosVersion | None:
+    """Return the version that `talosVersion` names."""
     node = find_talos_version_node(successor)
     if node is None:
         return None
@@ -94,14 +95,14 @@ def find_target_talos(successor: Successor) -> TalosVersion | None:
     This is `talosVersion`. If that is unset or too new for the provider, it is the Talos that the provider is built on.
     """
     declared = find_declared_talos(successor)
-    provider = successor.provider_talos_version
-    if provider is None:
+    provider_version = successor.provider_talos_version
+    if provider_version is None:
         return declared
     is_unset = find_talos_version_node(successor) is None
-    is_too_new = declared is not None and declared.version > provider
+    is_too_new = declared is not None and declared.version > provider_version
     if is_unset or is_too_new:
-        description = f"the bootstrap provider's Talos {format_minor_version(provider)}"
-        return TalosVersion(provider, description, is_certain=True)
+        description = f"the bootstrap provider's Talos {format_minor_version(provider_version)}"
+        return TalosVersion(provider_version, description, is_certain=True)
     return declared
 
 
@@ -120,25 +121,27 @@ def find_running_talos(successor: Successor) -> TalosVersion | None:
         description = f"the installer that imageFactory builds for {declared.description}"
         return TalosVersion(declared.version, description, is_certain=config.is_certain and installer is None)
 
-    # The machines of other providers usually boot an installed Talos, and then never run the installer.
+    # Bare-metal machines run the installer, which is also assumed if the infrastructure is unknown. Other machines
+    # usually boot an OS image in which Talos is already installed.
     runs_installer = is_metal_mode(successor) or not successor.infrastructure_kind
     if successor.infrastructure and not runs_installer:
-        talos = _talos_of_os_image(successor.infrastructure)
-        if talos:
-            return talos
+        os_image_talos = _talos_of_os_image(successor.infrastructure)
+        if os_image_talos:
+            return os_image_talos
     if installer is None:
-        return find_boot_talos(successor)  # it installs its own version
+        return find_boot_talos(successor)  # without a named installer, the booted Talos installs its own version
     return _talos_of_installer(installer, runs_installer=runs_installer)
 
 
 def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
     """Guess the Talos version from an OS image's name, ignoring numbers that may be a Kubernetes version."""
-    for name in find_image_versions(template):
-        for numbers in name.versions:
+    for image_name in find_image_versions(template):
+        for numbers in image_name.versions:
+            # Both projects have versions 1.x. Accept those from the oldest known Talos to where Kubernetes' begin.
             if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
                 version = (numbers[0], numbers[1])
                 description = (
-                    f"Talos {format_minor_version(version)}, after which {name.field_path} of {template} is named"
+                    f"Talos {format_minor_version(version)}, after which {image_name.field_path} of {template} is named"
                 )
                 return TalosVersion(version, description, is_certain=False)
     return None
@@ -160,15 +163,15 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
     environment = successor.environments.get(successor.environment_name)
     if environment is None:
         return None
-    match = _BOOT_FILE.search(redact_url(environment.spec.text("initrd", "url")))
+    match = _INITRD_VERSION.search(redact_url(environment.spec.text("initrd", "url")))
     if match is None:
         return None
-    official_path, number = match.groups()
-    version = parse_minor_version(number)
+    official_path, version_text = match.groups()
+    version = parse_minor_version(version_text)
     if version is None:
         return None
 
-    # A Server that is not at hand may name another Environment.
+    # A Sidero Server can name an Environment of its own, so the version is certain only if the Server is known.
     if successor.assumed_server:
         is_server_known = successor.assumed_server.is_certain
     else:

@@ -2,7 +2,7 @@
 
 The input is a `Successor`: the objects that shape a pool's next machine. With kubeadm, the flags are fields of the
 bootstrap configuration. With Talos, patches set them, as in `cluster.apiServer.extraArgs`. They are therefore read from
-the *rendering*, the configuration after all patches, and each is traced back to the patch that has set it.
+the rendered configuration, which has all patches applied, and each is traced back to the patch that has set it.
 """
 
 from collections.abc import Iterator
@@ -27,8 +27,9 @@ _DOCUMENT_KINDS = {
 }
 """The documents that configure the components from Talos 1.14 on."""
 _MAIN_KIND, _ = MAIN_DOCUMENT
+"""Talos documents are keyed by (kind, name). The main one has the sections `machine` and `cluster`."""
 _KUBERNETES_2 = (2, 0)
-"""There is no Kubernetes 2, so such a tag follows the image's own numbering."""
+"""There is no Kubernetes 2, so an image tag of 2.0 or higher follows the image's own numbering."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -59,73 +60,73 @@ class Component:
 
 def find_components(successor: Successor) -> list[Component]:
     """Return the components of the machine that are given any flag or feature gate."""
-    version = parse_minor_version(successor.version.text())
-    if version is None:
+    pool_version = parse_minor_version(successor.version.text())
+    if pool_version is None:
         return []
     if successor.talos_config:
-        candidates = _talos_components(successor, version)
+        candidates = _talos_components(successor, pool_version)
     elif successor.kubeadm_config:
-        candidates = _kubeadm_components(successor, successor.kubeadm_config, version)
+        candidates = _kubeadm_components(successor, successor.kubeadm_config, pool_version)
     else:
         return []
     return [component for component in candidates if component.flags or component.config_file_feature_gates]
 
 
-def _kubeadm_components(successor: Successor, config: ConfigObject, version: MinorVersion) -> Iterator[Component]:
+def _kubeadm_components(successor: Successor, config: ConfigObject, pool_version: MinorVersion) -> Iterator[Component]:
     # A replacement always joins, so initConfiguration does not apply to it.
     flags = _kubeadm_flags(config, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
-    yield Component(KUBELET, version, tuple(flags))
+    yield Component(KUBELET, pool_version, tuple(flags))
     if successor.is_control_plane:
         for name, key in _CONTROL_PLANE_KEYS.items():
             flags = _kubeadm_flags(config, "clusterConfiguration", key, "extraArgs")
-            yield Component(name, version, tuple(flags))
+            yield Component(name, pool_version, tuple(flags))
 
 
 def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
-    """Yield the flags at `path`, where v1beta1 has a map and v1beta2 a list."""
+    """Yield the flags at `path`, where v1beta1 has a map (`entries`) and v1beta2 a list (`items`)."""
     field_path = ".".join(path)
-    for name, value in config.spec.entries(*path).items():
-        if value.value is not None:
-            yield Setting(_normalize_flag_name(name), value, config_object=config, field_path=field_path)
+    for name, value_node in config.spec.entries(*path).items():
+        if value_node.value is not None:
+            yield Setting(_normalize_flag_name(name), value_node, config_object=config, field_path=field_path)
     for entry in config.spec.items(*path):
-        value = YamlNode(entry.text("value"), entry.place)
-        yield Setting(_normalize_flag_name(entry.text("name")), value, config_object=config, field_path=field_path)
+        value_node = YamlNode(entry.text("value"), entry.place)
+        yield Setting(_normalize_flag_name(entry.text("name")), value_node, config_object=config, field_path=field_path)
 
 
-def _talos_components(successor: Successor, version: MinorVersion) -> Iterator[Component]:
-    yield _talos_component(successor, KUBELET, ("machine", "kubelet"), version)
+def _talos_components(successor: Successor, pool_version: MinorVersion) -> Iterator[Component]:
+    yield _talos_component(successor, KUBELET, ("machine", "kubelet"), pool_version)
     if successor.is_control_plane:
         for name, key in _CONTROL_PLANE_KEYS.items():
             if not _is_disabled(render_config(successor), name):
-                yield _talos_component(successor, name, ("cluster", key), version)
+                yield _talos_component(successor, name, ("cluster", key), pool_version)
 
 
 def _talos_component(
     successor: Successor, name: str, section: tuple[str, str], pool_version: MinorVersion
 ) -> Component:
     """Collect a component's settings from its `section` of the main Talos document, and from its own document."""
-    rendering = render_config(successor)
-    flags = list(_talos_settings(rendering, _MAIN_KIND, *section, "extraArgs"))
-    flags += _talos_settings(rendering, _DOCUMENT_KINDS[name], "extraArgs")
+    rendered_config = render_config(successor)
+    flags = list(_talos_settings(rendered_config, _MAIN_KIND, *section, "extraArgs"))
+    flags += _talos_settings(rendered_config, _DOCUMENT_KINDS[name], "extraArgs")
 
-    gates: list[Setting] = []
+    feature_gates: list[Setting] = []
     if name == KUBELET:
-        gates += _talos_settings(rendering, _MAIN_KIND, *section, "extraConfig", "featureGates")
-        gates += _talos_settings(rendering, _DOCUMENT_KINDS[name], "config", "featureGates")
+        feature_gates += _talos_settings(rendered_config, _MAIN_KIND, *section, "extraConfig", "featureGates")
+        feature_gates += _talos_settings(rendered_config, _DOCUMENT_KINDS[name], "config", "featureGates")
 
-    version = _image_version(successor, name)  # the image decides what runs, and a patch may pin it
+    image_version = _image_version(successor, name)  # the image decides what runs, and a patch may pin it
     return Component(
         name=name,
-        version=version or pool_version,
+        version=image_version or pool_version,
         flags=tuple(flags),
-        config_file_feature_gates=tuple(gates),
-        is_certain=version is not None,
+        config_file_feature_gates=tuple(feature_gates),
+        is_certain=image_version is not None,
     )
 
 
-def _talos_settings(rendering: RenderedConfig, kind: str, *path: str) -> Iterator[Setting]:
+def _talos_settings(rendered_config: RenderedConfig, kind: str, *path: str) -> Iterator[Setting]:
     """Yield the settings that patches have put at `path` in the Talos document of this kind."""
-    document = rendering.documents.get((kind, UNNAMED))
+    document = rendered_config.documents.get((kind, UNNAMED))
     if document is None:
         return
 
@@ -134,30 +135,35 @@ def _talos_settings(rendering: RenderedConfig, kind: str, *path: str) -> Iterato
         field_path = f"{kind}.{field_path}"
 
     for name, node in document.entries(*path).items():
-        values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
-        for value in values:
-            patch = rendering.find_source_patch(value)
-            if patch and value.value is not None:
+        value_nodes = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
+        for value_node in value_nodes:
+            patch = rendered_config.find_source_patch(value_node)
+            if patch and value_node.value is not None:
                 location = f"{field_path} of {patch.name}"
-                yield Setting(_normalize_flag_name(name), value, config_object=patch.config_object, field_path=location)
+                yield Setting(
+                    _normalize_flag_name(name), value_node, config_object=patch.config_object, field_path=location
+                )
 
 
-def _image_version(successor: Successor, name: str) -> MinorVersion | None:
+def _image_version(successor: Successor, component_name: str) -> MinorVersion | None:
     """Return the Kubernetes version in the tag of a component's image, or None if there is none."""
     images = images_by_component(successor)
-    if name not in images:
+    if component_name not in images:
         return None
-    version = parse_minor_version(image_tag(images[name].image))
+    version = parse_minor_version(image_tag(images[component_name].image))
     if version and MIN_KUBERNETES_IN_NAMES <= version < _KUBERNETES_2:
         return version
     return None
 
 
-def _is_disabled(rendering: RenderedConfig, name: str) -> bool:
-    """Return whether a patch turns the component off. `text` spells a YAML boolean as Python does."""
-    if rendering.main_document.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[name], "disabled") == "True":
+def _is_disabled(rendered_config: RenderedConfig, component_name: str) -> bool:
+    """Return whether a patch turns the component off. `YamlNode.text` gives a boolean as "True" or "False"."""
+    if (
+        rendered_config.main_document.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[component_name], "disabled")
+        == "True"
+    ):
         return True
-    document = rendering.documents.get((_DOCUMENT_KINDS[name], UNNAMED))
+    document = rendered_config.documents.get((_DOCUMENT_KINDS[component_name], UNNAMED))
     return document is not None and document.text("enabled") == "False"
 
 

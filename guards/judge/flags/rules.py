@@ -23,7 +23,7 @@ _BOOLEANS = {
     **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
 }
 """The spellings that the components accept for the value of a feature gate."""
-_PLUGIN_LISTS = ("enable-admission-plugins", "disable-admission-plugins")
+_ADMISSION_PLUGIN_FLAGS = ("enable-admission-plugins", "disable-admission-plugins")
 
 
 class InvalidSetting(NamedTuple):
@@ -41,17 +41,21 @@ class _FeatureGate(NamedTuple):
 
 
 def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
-    """Report each setting with which a component of the new machine would not start."""
+    """Report each setting with which a component of the new machine would not start.
+
+    Despite its name, this rule covers all four kinds of setting. It also reports a version that is too new for `table`.
+    """
     configured_components = find_components(successor)
     for component in configured_components:
         for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
             for setting, description in check(component):
                 yield _make_finding(component, setting, description)
 
-    newest = max((component.version for component in configured_components), default=table.NEWEST)
-    if newest > table.NEWEST:
+    newest_version = max((component.version for component in configured_components), default=table.NEWEST)
+    if newest_version > table.NEWEST:
+        # The text of a NOT_CHECKED finding names what could not be checked.
         text = (
-            f"which flags and feature gates Kubernetes {format_minor_version(newest)} has removed; "
+            f"which flags and feature gates Kubernetes {format_minor_version(newest_version)} has removed; "
             f"this release knows them up to {format_minor_version(table.NEWEST)}, "
             "so read the release notes of Kubernetes"
         )
@@ -69,6 +73,9 @@ def _make_finding(component: Component, setting: Setting, description: str) -> R
     if not (component.is_certain and setting.config_object.is_certain):
         level = RuleLevel.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
+
+    # An operator can accept the finding under this name. For a plugin or a feature gate, `setting.name` is its own
+    # name, not that of the flag which lists it.
     waiver_name = f"{component.name}/{setting.name}"
     return RuleFinding(level, setting.config_object, setting.value, text, explicit_waiver_name=waiver_name)
 
@@ -83,7 +90,7 @@ def _removed_flags(component: Component) -> Iterator[InvalidSetting]:
 def _removed_plugins(component: Component) -> Iterator[InvalidSetting]:
     if component.name != table.API_SERVER:
         return
-    for flag, plugin in _split_flag_values(component, *_PLUGIN_LISTS):
+    for flag, plugin in _split_flag_values(component, *_ADMISSION_PLUGIN_FLAGS):
         if _is_in_effect(table.REMOVED_PLUGINS.get(plugin), component.version):
             yield InvalidSetting(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
 
@@ -135,14 +142,14 @@ def _emulated_version(component: Component) -> MinorVersion | None:
     With `--emulated-version`, a component behaves like an older release. That unlocks the feature gates which were
     locked since, but brings no removed flag or gate back.
     """
-    oldest = component.version
+    oldest_version = component.version
     for _, entry in _split_flag_values(component, "emulated-version"):
-        _, _, number = entry.rpartition("=")  # `1.33` or `kube=1.33`
-        version = parse_minor_version(number.strip())
+        _, _, version_text = entry.rpartition("=")  # `1.33` or `kube=1.33`
+        version = parse_minor_version(version_text.strip())
         if version is None:
             return None
-        oldest = min(oldest, version)
-    return oldest
+        oldest_version = min(oldest_version, version)
+    return oldest_version
 
 
 def _split_flag_values(component: Component, *flag_names: str) -> Iterator[tuple[Setting, str]]:

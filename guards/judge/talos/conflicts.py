@@ -3,6 +3,9 @@
 The main document has the sections `machine` and `cluster`. Newer versions of Talos move settings from there into
 documents of their own: `machine.network.hostname`, for example, into a HostnameConfig. Such a document can be
 generated, so raising `talosVersion` can break a patch that has always worked.
+
+`successor` has the objects that shape a pool's next machine. `rendering` is its configuration after all patches, with
+the documents keyed by (kind, name). Rules that need the final values apply only if `rendering.is_exact`.
 """
 
 import re
@@ -34,21 +37,21 @@ def json6902_on_several_documents(successor: Successor, rendering: RenderedConfi
 
     Talos treats an empty patch as JSON6902 too.
     """
-    for step in rendering.patch_steps:
-        patch = step.patch
-        other_keys = [key for key in step.before if key != MAIN_DOCUMENT]
-        if not patch.is_json6902 or not other_keys:
+    for patch_step in rendering.patch_steps:
+        patch = patch_step.patch
+        other_document_keys = [key for key in patch_step.before if key != MAIN_DOCUMENT]
+        if not patch.is_json6902 or not other_document_keys:
             continue
 
-        kind, name = other_keys[0]
-        other_document = _describe_document(successor, rendering, kind, step.before[kind, name])
+        kind, name = other_document_keys[0]
+        document_description = _describe_document(successor, rendering, kind, patch_step.before[kind, name])
         if any(document.value for document in patch.documents):
             text = (
-                f"JSON6902 cannot patch a configuration of several documents, and this one has {other_document}; "
+                f"JSON6902 cannot patch a configuration of several documents, and this one has {document_description}; "
                 "write it as a mapping in strategicPatches"
             )
         else:
-            text = f"the patch is empty, which Talos refuses beside {other_document}; remove it"
+            text = f"the patch is empty, which Talos refuses beside {document_description}; remove it"
         node = patch.documents[0] if patch.documents else patch.node
         yield patch_finding(patch, node, text)
 
@@ -64,16 +67,17 @@ def conflicting_documents(successor: Successor, rendering: RenderedConfig) -> It
         if node is None or not node.value:
             continue
 
-        field = ".".join(path)
+        field_path = ".".join(path)
         if (kind, UNNAMED) in rendering.documents:
-            yield from _report_conflict(successor, rendering, field, node, kind)
+            yield from _report_conflict(successor, rendering, field_path, node, kind)
         elif kind == "KubeletConfig" and target_version > TESTED_TALOS:
-            text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
+            # The rendering has no such document, but a provider newer than the tested one may add it. So only warn.
+            text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field_path}"
             yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", RuleLevel.WARNING)
 
 
 def _report_conflict(
-    successor: Successor, rendering: RenderedConfig, field: str, node: YamlNode, kind: str
+    successor: Successor, rendering: RenderedConfig, field_path: str, node: YamlNode, kind: str
 ) -> Iterator[RuleFinding]:
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field.
 
@@ -88,21 +92,24 @@ def _report_conflict(
     patch = rendering.find_source_patch(node)
     if patch is None:  # the bootstrap provider has generated the field
         if rendering.target_talos_version and kind == "HostnameConfig":
-            text = f"a {kind} conflicts with the generated {field}; set that to false, or raise talosVersion to v1.12"
+            text = (
+                f"a {kind} conflicts with the generated {field_path}; set that to false, or raise talosVersion to v1.12"
+            )
             yield value_finding(successor, rendering, document, text)
         return
 
-    other_document = _describe_document(successor, rendering, kind, document)
+    document_description = _describe_document(successor, rendering, kind, document)
     if patch.name == HOSTNAME_PATCH:
         text = (
-            f"unless talosVersion is v1.12 or newer, the bootstrap provider sets {field}, which conflicts with "
-            f"{other_document}; set talosVersion in git"
+            f"unless talosVersion is v1.12 or newer, the bootstrap provider sets {field_path}, which conflicts with "
+            f"{document_description}; set talosVersion in git"
         )
         yield patch_finding(patch, patch.node, text)
     else:
-        addition = ' with `auto: "off"`' if field.endswith(".hostname") else ""
+        # A HostnameConfig cannot have a hostname beside the generated `auto: stable`.
+        auto_off_hint = ' with `auto: "off"`' if field_path.endswith(".hostname") else ""
         text = (
-            f"{field} conflicts with {other_document}; move the setting into that document{addition}, "
+            f"{field_path} conflicts with {document_description}; move the setting into that document{auto_off_hint}, "
             f"or remove the {kind} with `$patch: delete`"
         )
         yield patch_finding(patch, node, text)
@@ -128,8 +135,9 @@ def _describe_document(successor: Successor, rendering: RenderedConfig, kind: st
     The kind is quoted only if it looks like a Talos kind, because any other text from a patch could be a secret.
     """
     kind_name = kind if _PLAUSIBLE_KIND.fullmatch(kind) else "document"
-    precedes_all_patches = bool(rendering.patch_steps) and (kind, UNNAMED) in rendering.patch_steps[0].before
-    if not precedes_all_patches or rendering.target_talos_version is None:
+    # A document that exists before the first patch was generated by the bootstrap provider.
+    is_generated = bool(rendering.patch_steps) and (kind, UNNAMED) in rendering.patch_steps[0].before
+    if not is_generated or rendering.target_talos_version is None:
         return _describe_patched_document(rendering, kind_name, document)
 
     version = format_minor_version(rendering.target_talos_version)

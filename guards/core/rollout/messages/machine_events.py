@@ -1,7 +1,8 @@
 """Turn the difference between two polls into events for the run's history.
 
 `observe_machines` reduces a poll to one observation per machine, and `machine_change_events` compares two such results.
-A machine is "new" if it was created during the run. `replacement_events` compares the open replacements likewise.
+A machine is "new" if it was created during the run, or was still starting when the run began.
+`replacement_events` compares the open replacements likewise.
 """
 
 from collections.abc import Iterator, Mapping

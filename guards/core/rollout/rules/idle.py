@@ -1,6 +1,7 @@
 """Detect an idle step: it has work left, but no machine, permit, hook or timer is moving the rollout on.
 
-A step is identified by the scope that it rolls out. `deadlock` alerts the operator to one that stays idle.
+A step is identified by the scope that it rolls out. This module exports `STEP_IS_IDLE`, with which the module
+`deadlock` alerts the operator to a step that stays idle.
 """
 
 from collections.abc import Iterator
@@ -35,14 +36,14 @@ def _idle_steps(poll: Poll) -> Iterator[str]:
     if _is_anything_in_progress(poll):
         return
 
-    for step in poll.scopes:
-        is_unfinished = open_replacements(poll) or describe_work_left(poll, poll.scopes_up_to(step))
-        if is_unfinished and not permits_to_grant(poll, step):
-            yield step
+    for step_scope in poll.scopes:
+        is_unfinished = open_replacements(poll) or describe_work_left(poll, poll.scopes_up_to(step_scope))
+        if is_unfinished and not permits_to_grant(poll, step_scope):
+            yield step_scope
 
 
 STEP_IS_IDLE = SustainedCondition("idle", _idle_steps, min_polls=2, min_duration=timedelta(seconds=60))
-"""The condition that a step is stuck. Its period gives the controllers time to react to a commit or a deletion."""
+"""The condition that a step is idle. `min_duration` lets the controllers react to a commit or a deletion."""
 
 
 def _is_anything_in_progress(poll: Poll) -> bool:
@@ -57,7 +58,7 @@ def _is_anything_in_progress(poll: Poll) -> bool:
     # A controller's back-off explains the standstill only if no machine is down.
     if controller_may_retry(poll) and all(is_in_service(machine, poll) for machine in machines):
         return True
-    return any(are_after_hooks_due(poll, record) for record in open_replacements(poll))
+    return any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll))
 
 
 def _is_in_transition(poll: Poll, machine: Machine) -> bool:
@@ -81,16 +82,16 @@ def _is_in_transition(poll: Poll, machine: Machine) -> bool:
 
 def _is_waiting_on_purpose(poll: Poll) -> bool:
     """Return whether a deliberate wait, such as a soak time, delays a replacement or a removal."""
-    for record in open_replacements(poll):
-        # A retry defers the waits of its record, so their end is not what the run waits for.
-        if not is_retried(poll, record) and any(completion_waits(poll, record)):
+    for replacement in open_replacements(poll):
+        # If the successor is to be replaced again (a retry), the run does not wait for this replacement to complete.
+        if not is_retried(poll, replacement) and any(completion_waits(poll, replacement)):
             return True
     if poll.run_state.waiting_since:
-        return True
-    return any(_has_a_running_wait(pool_plan) for pool_plan in plan(poll))
+        return True  # the step is already known to wait only for deliberate delays
+    return any(_has_self_ending_wait(pool_plan) for pool_plan in plan(poll))
 
 
-def _has_a_running_wait(pool_plan: PoolGatePlan) -> bool:
+def _has_self_ending_wait(pool_plan: PoolGatePlan) -> bool:
     """Return whether one of the pool's removals has a wait that can end by itself.
 
     A removal whose first wait is an approval does not count. The run requests an approval only once the cluster is at
@@ -98,8 +99,10 @@ def _has_a_running_wait(pool_plan: PoolGatePlan) -> bool:
     the waits that follow the approval have not begun.
     """
     if any(wait.rule == "window" for wait in pool_plan.waits):
-        return True
-    first_by_removal: dict[str, Wait] = {}
+        return True  # a maintenance window opens by itself, whatever comes before it
+
+    # `delayed_machines_text` identifies the removal that a wait delays.
+    first_wait_by_removal: dict[str, Wait] = {}
     for wait in pool_plan.waits:
-        first_by_removal.setdefault(wait.delayed_machines_text, wait)
-    return any(wait.rule != "approval" for wait in first_by_removal.values())
+        first_wait_by_removal.setdefault(wait.delayed_machines_text, wait)
+    return any(wait.rule != "approval" for wait in first_wait_by_removal.values())

@@ -3,6 +3,8 @@
 A run may start at an unlucky moment: two workers are rebooting, a pool is scaling up, or the workload API is briefly
 unreachable. Too many machines then seem to be down, but that passes by itself, so preflight waits for a limited time.
 
+Nothing here sleeps: each wait is returned as a Finding that says what is awaited, and until when.
+
 A cluster is "at rest" if it has nothing to roll out.
 `lease_state` is what earlier runs have saved, such as the sizes of the pools.
 """
@@ -42,17 +44,17 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
     at_rest = poll.snapshot.cluster.control_plane_initialized and has_nothing_to_do(poll) and not poll.parameters.repair
     if _has_lasting_refusal(poll, lease_state, at_rest=at_rest):
         return None
-    if wait := _wait_for_status(poll):
-        return wait
+    if status_finding := _wait_for_status(poll):
+        return status_finding
     if poll.parameters.repair:
-        return None  # it expects machines to be down
+        return None  # a repair run expects machines to be down, so it does not wait for them
 
-    down = [machine for machine in exclude_deleting(poll.machines) if counts_as_down(machine, poll)]
+    down_machines = [machine for machine in exclude_deleting(poll.machines) if counts_as_down(machine, poll)]
     longest_timeout = max(poll.progress_timeout(scope) for scope in poll.scopes)
     deadline = poll.run_state.started_at + longest_timeout
     if at_rest:
-        return _wait_at_rest(poll, lease_state, down, deadline)
-    return _wait_for_budget(poll, lease_state, down, deadline)
+        return _wait_at_rest(poll, lease_state, down_machines, deadline)
+    return _wait_for_budget(poll, lease_state, down_machines, deadline)
 
 
 def _has_lasting_refusal(poll: Poll, lease_state: LeaseState, *, at_rest: bool) -> bool:
@@ -68,8 +70,8 @@ def _has_lasting_refusal(poll: Poll, lease_state: LeaseState, *, at_rest: bool) 
 
 def _wait_for_status(poll: Poll) -> Finding | None:
     """Return the wait for machines whose status is unknown, during an outage or just after one."""
-    hidden = [machine for machine in poll.machines if is_state_unknown(machine)]
-    if not hidden:
+    unknown_machines = [machine for machine in poll.machines if is_state_unknown(machine)]
+    if not unknown_machines:
         return None
 
     started_at = poll.run_state.started_at
@@ -77,39 +79,44 @@ def _wait_for_status(poll: Poll) -> Finding | None:
         outage_since = poll.run_state.outage_since or started_at
         until = outage_since + WORKLOAD_OUTAGE_LIMIT
     elif poll.now - started_at < STALE_LIMIT:
-        until = started_at + STALE_LIMIT
+        until = started_at + STALE_LIMIT  # the API is reachable, but Cluster API has yet to refresh the status
     else:
         return None
-    return _wait_finding(poll, f"Cluster API to report the status of {join_machine_names(hidden)}", until)
+    return _wait_finding(poll, f"Cluster API to report the status of {join_machine_names(unknown_machines)}", until)
 
 
-def _wait_at_rest(poll: Poll, lease_state: LeaseState, down: list[Machine], deadline: datetime) -> Finding | None:
+def _wait_at_rest(
+    poll: Poll, lease_state: LeaseState, down_machines: list[Machine], deadline: datetime
+) -> Finding | None:
     """Return the wait for what may be a scale-up of a cluster that has nothing to roll out."""
     if any(has_failed(machine, poll) for machine in poll.machines) or not may_be_scaling(poll, lease_state):
         return None
-    awaited = join_machine_names(down) if down else "the missing machines"
+    awaited = join_machine_names(down_machines) if down_machines else "the missing machines"
     return _wait_finding(poll, f"{awaited} to start, which may be a scale-up", deadline)
 
 
-def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], deadline: datetime) -> Finding | None:
+def _wait_for_budget(
+    poll: Poll, lease_state: LeaseState, down_machines: list[Machine], deadline: datetime
+) -> Finding | None:
     """Return the wait for the end of a budget violation that a scale-up or reboots may explain."""
     if poll.now >= deadline or not any(find_budget_violations(poll)):
         return None
 
     if is_explained_by_scale_up(poll, lease_state):
-        return _wait_finding(poll, f"{join_machine_names(down)} to start after a scale-up", deadline)
+        return _wait_finding(poll, f"{join_machine_names(down_machines)} to start after a scale-up", deadline)
     if is_explained_by_reboots(poll):
-        return _wait_for_reboots(poll, down, deadline)
+        return _wait_for_reboots(poll, down_machines, deadline)
     return None
 
 
-def _wait_for_reboots(poll: Poll, down: list[Machine], deadline: datetime) -> Finding:
-    downtimes = [ready_condition_age(machine, poll) for machine in down if may_recover(machine, poll)]
+def _wait_for_reboots(poll: Poll, down_machines: list[Machine], deadline: datetime) -> Finding:
+    """Return the wait for machines that may only be rebooting."""
+    downtimes = [ready_condition_age(machine, poll) for machine in down_machines if may_recover(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
         time_until_broken = poll.parameters.repair_after - min(downtimes)
         deadline = min(deadline, poll.now + time_until_broken)
-    return _wait_finding(poll, f"{join_machine_names(down)} to come back, as after a reboot", deadline)
+    return _wait_finding(poll, f"{join_machine_names(down_machines)} to come back, as after a reboot", deadline)
 
 
 def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:

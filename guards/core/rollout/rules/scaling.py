@@ -3,10 +3,10 @@
 Preflight asks this when it finds no outdated machine. With evidence of scaling, it succeeds at once. Without it,
 preflight waits for the missing machines, because one poll often cannot tell the two cases apart.
 
-A "pin" is a pool's generation and replicas as a run has recorded them. The Lease keeps those of the last run.
+The main evidence is each pool's generation and replicas as the last run stored them in the Lease (`PinnedPool`).
 
 A replica is "unfilled" if a scale-up has added it, and it has not had a Ready machine yet. For example, the last run
-pinned 3 filled replicas, and the only edit since then asks for 5. With 3 machines available, the scale-up explains the
+stored 3 filled replicas, and the only edit since then asks for 5. With 3 machines available, the scale-up explains the
 shortfall. With only 2, it does not.
 """
 
@@ -38,9 +38,9 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     for scope in poll.scopes:
         short_pools = [pool for pool in poll.snapshot.pools_in_scope(scope) if _count_shortfall(poll, pool)]
         unexplained_pools = [pool for pool in short_pools if _is_scale_up_ruled_out(poll, pool, lease_state)]
-        lost_count = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
+        unexplained_shortfall = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
         has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
-        if short_pools and (has_timed_out or lost_count > max_unavailable_in(poll, scope)):
+        if short_pools and (has_timed_out or unexplained_shortfall > max_unavailable_in(poll, scope)):
             return False
     return True
 
@@ -54,17 +54,17 @@ def _has_scaled_up(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
         return False
 
     shortfall = _count_shortfall(poll, pool)
-    last_pin = _pin_of_last_run(pool, lease_state)
-    available = pool.replicas - shortfall
+    previous = _pool_in_last_run(pool, lease_state)
+    available_count = pool.replicas - shortfall
     # If the only change since the last run raised `replicas`, all the earlier machines must still be available.
-    if last_pin is not None:
-        has_changed_once = pool.generation == last_pin.generation + 1
-        if has_changed_once and pool.replicas > last_pin.replicas:
-            return available >= count_filled_replicas(last_pin)
-    if _has_yet_to_start(poll, pool):
+    if previous is not None:
+        has_changed_once = pool.generation == previous.generation + 1
+        if has_changed_once and pool.replicas > previous.replicas:
+            return available_count >= count_filled_replicas(previous)
+    if _is_scale_up_pending(poll, pool):
         return True
 
-    if last_pin is not None and count_filled_replicas(last_pin) >= pool.replicas:
+    if previous is not None and count_filled_replicas(previous) >= pool.replicas:
         return False  # the pool already had this many machines in the last run
     for machine_set in pool.machine_sets:
         if machine_set.replicas == pool.replicas and machine_set.generation == 1:
@@ -72,29 +72,29 @@ def _has_scaled_up(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
 
     # Otherwise guess from the numbers. A healthy rollout lacks only one machine, and a failed rollout tends to leave
     # few available. Several missing machines in a mostly available pool therefore suggest a scale-up.
-    return 1 < shortfall < available
+    return 1 < shortfall < available_count
 
 
 def _is_scale_up_ruled_out(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
     machines = poll.snapshot.machines_in_pool(pool)
-    last_pin = _pin_of_last_run(pool, lease_state)
-    living = [machine for machine in machines if machine.deleting_since is None]
-    if len(living) < min(len(machines), pool.replicas):
+    previous = _pool_in_last_run(pool, lease_state)
+    non_deleting = [machine for machine in machines if machine.deleting_since is None]
+    if len(non_deleting) < min(len(machines), pool.replicas):
         return True  # a machine that the pool needs is being deleted
-    if not all(is_available(machine) or is_recently_created(machine, poll) for machine in living):
+    if not all(is_available(machine) or is_recently_created(machine, poll) for machine in non_deleting):
         return True  # an old machine is down
     is_edited_control_plane = pool.scope is Scope.CONTROL_PLANE and pool.generation > 1
     if is_edited_control_plane and not any(map(is_available, machines)):
         return True  # only a new cluster's control plane grows from zero
 
-    if last_pin is None:
+    if previous is None:
         return False
     # An unchanged spec rules out a scale-up, unless the last run already saw one in progress.
-    return last_pin.generation == pool.generation and not last_pin.unfilled_replicas
+    return previous.generation == pool.generation and not previous.unfilled_replicas
 
 
-def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
+def _is_scale_up_pending(poll: Poll, pool: Pool) -> bool:
     """Return whether a scale-up has not begun yet: the pool's machines are healthy, and no new one has been created.
 
     The `plan` command sees a pool in this state when it previews a scale-up.
@@ -104,11 +104,12 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
         return False
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.etcd_healthy
+    # The MachineSets still ask for the old number of machines if the new `replicas` has not reached them.
     requested_count = sum(machine_set.replicas for machine_set in pool.machine_sets)
     return bool(pool.machine_sets) and requested_count == len(machines)
 
 
-def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
+def _pool_in_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
     return lease_state.run_state.pinned_pools.get(pool.uid) if lease_state.run_state else None
 
 

@@ -1,7 +1,10 @@
 """Decide whether a step suspends the run's Workflow, instead of keeping a pod polling through a long wait.
 
 A run is suspended for an approval, for a wait with a known end such as a soak time, or if it has been blocked for long.
-`step` is the scope that the current step supervises: the control plane or the workers.
+In the last case, it frees its `maxConcurrentClusters` slot for another cluster (`slot_releasing_wait`). While the run
+is suspended, a separate `wait` step watches the cluster, and hands back when there is something to do.
+
+`step_scope` is the scope that the current step supervises: the control plane or the workers.
 """
 
 from datetime import timedelta
@@ -32,59 +35,59 @@ nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 1
 """
 
 
-def find_suspending_wait(poll: Poll, step: Scope) -> Wait | None:
+def find_suspending_wait(poll: Poll, step_scope: Scope) -> Wait | None:
     """Return the reason to suspend the run's Workflow now, such as a pending approval. None if it keeps running."""
-    waits = sole_pending_waits(poll, step)
-    if not waits or not _may_suspend(poll, step):
+    waits = sole_pending_waits(poll, step_scope)
+    if not waits or not _may_suspend(poll, step_scope):
         return None
 
-    if _needs_operator(waits[0]):
-        return waits[0]
+    if _lasts_until_resumed(waits[0]):
+        return waits[0]  # only a suspended run can be resumed, so `MAX_SUSPENSIONS` does not apply
     if poll.run_state.suspension_count >= MAX_SUSPENSIONS:
         return None
-    if any(_needs_operator(wait) for wait in waits):
-        # Other waits come first. The pod normally stays, to ask the operator as soon as they have ended.
-        return slot_releasing_wait(poll, step)
+    if any(_lasts_until_resumed(wait) for wait in waits):
+        # An approval is queued behind other waits. Keep polling to request it promptly, unless the slot must be freed.
+        return slot_releasing_wait(poll, step_scope)
 
-    is_newly_held = poll.run_state.held_since is not None and held_duration(poll) < WAIT_OVERDUE_AFTER
-    if is_newly_held and any(is_check_wait(wait) for wait in waits):
+    is_recently_blocked = poll.run_state.held_since is not None and held_duration(poll) < WAIT_OVERDUE_AFTER
+    if is_recently_blocked and any(is_check_wait(wait) for wait in waits):
         return None  # only a running pod can see whether the check recovers or needs an operator
-    return _timed_suspension(poll, waits) or slot_releasing_wait(poll, step)
+    return _find_long_timed_wait(poll, waits) or slot_releasing_wait(poll, step_scope)
 
 
-def _needs_operator(wait: Wait) -> bool:
+def _lasts_until_resumed(wait: Wait) -> bool:
     """Return whether the wait lasts until an operator resumes the Workflow, as an approval does."""
     return wait.suspends and wait.until is None
 
 
-def _may_suspend(poll: Poll, step: Scope) -> bool:
+def _may_suspend(poll: Poll, step_scope: Scope) -> bool:
     """Return whether the Workflow can be suspended, and nothing needs a running pod."""
     if usable_permits(poll):
         return False  # a controller could use the permit while no pod is watching
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
 
-    if not _has_work_left(poll, step):
+    if not _has_work_left(poll, step_scope):
         return False  # this step is about to end, so it leaves the suspension to the next step
-    if any(machines_with_due_hooks(poll, step)) or has_running_hooks(poll):
+    if any(machines_with_due_hooks(poll, step_scope)) or has_running_hooks(poll):
         return False
-    if _is_about_to_repair(poll, step):
+    if _is_about_to_repair(poll, step_scope):
         return False
 
     # While an operator has suspended the whole Workflow, Argo would not start the step in which the run waits.
     return not poll.run_state.workflow.is_suspended
 
 
-def _has_work_left(poll: Poll, step: Scope) -> bool:
-    if describe_work_left(poll, poll.scopes_up_to(step)):
+def _has_work_left(poll: Poll, step_scope: Scope) -> bool:
+    if describe_work_left(poll, poll.scopes_up_to(step_scope)):
         return True
-    return bool(replacements_to_await(poll, step)) or is_blocked_by_heartbeats(poll)
+    return bool(replacements_to_await(poll, step_scope)) or is_blocked_by_heartbeats(poll)
 
 
-def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
+def _find_long_timed_wait(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     """Return the first wait that has a known end, and is long enough to be worth a suspension."""
     if any(round_.replacement_name and not round_.is_finished for round_ in poll.run_state.rounds):
-        return None  # the soak time or the checks of that round come first
+        return None  # a replacement is unfinished, and its soak time or checks come first
     earliest_end = poll.snapshot.server_time + MIN_SUSPENSION
     for wait in waits:
         if wait.suspends and wait.until and wait.until >= earliest_end:
@@ -92,7 +95,7 @@ def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     return None
 
 
-def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
+def _is_about_to_repair(poll: Poll, step_scope: Scope) -> bool:
     """Return whether the removal of an unavailable machine has only routine waits, such as a check's `stableFor`.
 
     Each new pod must observe these again. If the run were suspended now, the `wait` step would see them end and hand
@@ -102,6 +105,6 @@ def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
         if {wait.key for wait in pool_plan.waits} != {ROUTINE_WAIT_KEY}:
             continue
         for removal in pool_plan.removals:
-            if removal.takes_only_unavailable and is_in_step(poll, step, pool_plan.pool, removal):
+            if removal.takes_only_unavailable and is_in_step(poll, step_scope, pool_plan.pool, removal):
                 return True
     return False

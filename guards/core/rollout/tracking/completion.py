@@ -21,7 +21,7 @@ from guards.shared.durations import format_duration
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
     """Return the reasons why the rollout of `scopes` is unfinished. Empty if it is finished.
 
-    A scope that has no pools always counts as unfinished. `order` has the pools in the order of their turns.
+    A scope that has no pools always counts as unfinished. `order`, if given, lists the pools in rollout order.
     """
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_in_scope(scope)]
@@ -31,8 +31,8 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
     unfinished_pools = [pool for pool in pools_in_scope if why_unfinished(snapshot, pool)]
     for pool in sort_stuck_first(snapshot, unfinished_pools):
         details = list(why_unfinished(snapshot, pool))
-        if cause := pool_blocked_reason(snapshot, pool):
-            details.append(f"blocked: {cause}")
+        if blocked_reason := pool_blocked_reason(snapshot, pool):
+            details.append(f"blocked: {blocked_reason}")
         reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
 
@@ -52,14 +52,14 @@ def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
     reasons = describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
-    if settling := [machine.name for machine in unsettled if is_available(machine)]:
+    if within_min_ready := [machine.name for machine in unsettled if is_available(machine)]:
         min_ready = format_duration(pool.min_ready_duration)
-        details = f"{join_truncated(settling)}; minReadySeconds {min_ready}"
-        reasons.append(f"{len(settling)} Ready and not Available yet ({details})")
+        details = f"{join_truncated(within_min_ready)}; minReadySeconds {min_ready}"
+        reasons.append(f"{len(within_min_ready)} Ready and not Available yet ({details})")
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
-    if to_replace := outdated_machines_in(snapshot, pool):
-        reasons.append(count_and_list("outdated", [machine.name for machine in to_replace]))
+    if outdated := outdated_machines_in(snapshot, pool):
+        reasons.append(count_and_list("outdated", [machine.name for machine in outdated]))
 
     if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.health_problems  # the failing health conditions that stop the control-plane provider
@@ -67,14 +67,16 @@ def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
         reasons.append(pending_change)
     if pool.unknown_state_reasons:
         reasons.append(f"cannot determine whether it is up to date ({join_truncated(pool.unknown_state_reasons)})")
-    return reasons or list(pool.unfinished_reasons)  # an old MachineSet is only reported if there is no other reason
+
+    # The pool's own `unfinished_reasons`, such as an old MachineSet, are reported only if there is no other reason.
+    return reasons or list(pool.unfinished_reasons)
 
 
 def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are unavailable, or still within minReadySeconds."""
     machines = snapshot.machines_in_pool(pool)
-    available = find_available_uids(snapshot)
-    return [machine for machine in machines if not (machine.uid in available and is_past_min_ready(machine))]
+    available_uids = find_available_uids(snapshot)
+    return [machine for machine in machines if not (machine.uid in available_uids and is_past_min_ready(machine))]
 
 
 def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
@@ -115,34 +117,35 @@ def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
 
 
 def sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
-    """Put the pools that lack a machine before those that only await their turn, because long messages are cut.
+    """Sort the pools that are most likely to be stuck first, because long messages are truncated.
 
-    Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
+    Pools with a missing or unavailable machine precede those that only await their turn. Among the former, the control
+    plane comes first, since workers wait for it. The others follow by how long their machines have been unchanged.
     """
-    under_way = []
+    in_progress = []
     queued = []
     for pool in pools:
         if len(snapshot.machines_in_pool(pool)) < pool.replicas or _unsettled_machines(snapshot, pool):
-            under_way.append(pool)
+            in_progress.append(pool)
         else:
             queued.append(pool)
 
-    under_way.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_change(snapshot, pool)))
-    return [*under_way, *queued]
+    in_progress.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_machine_change_time(snapshot, pool)))
+    return [*in_progress, *queued]
 
 
-def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
+def _last_machine_change_time(snapshot: Snapshot, pool: Pool) -> datetime:
     machines = snapshot.machines_in_pool(pool)
-    changes = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
-    return max(changes, default=snapshot.server_time)
+    change_times = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
+    return max(change_times, default=snapshot.server_time)
 
 
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
     """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
-    instants = []
+    transition_times = []
     for scope in scopes:
         for machine in snapshot.machines_in_scope(scope):
-            instants.append(machine.created_at)
+            transition_times.append(machine.created_at)
             if machine.ready_since is not None:
-                instants.append(machine.ready_since)
-    return max(instants, default=None)
+                transition_times.append(machine.ready_since)
+    return max(transition_times, default=None)

@@ -1,5 +1,7 @@
 """Detect a handover: a new control-plane machine is still starting while the next old one is already being deleted.
 
+Two machines are then down at once, which the unavailability budget tolerates for a short time.
+
 Normally the Machines show it: one is deleting, and one new machine has a Node but is not Ready. If the deletion has
 interrupted the workload cluster's API, no Machine is Ready, and the handover must be inferred from their ages.
 """
@@ -35,9 +37,9 @@ def _observe_handover(poll: Poll) -> Handover | None:
     if not _qualifies_for_handover(starting, poll):
         return None
 
-    recorded = poll.run_state.handover
-    if recorded is not None and recorded.deleting_uid == deleting.uid:
-        return replace(recorded, starting_uid=starting.uid)  # the same deletion keeps its start time
+    known_handover = poll.run_state.handover
+    if known_handover is not None and known_handover.deleting_uid == deleting.uid:
+        return replace(known_handover, starting_uid=starting.uid)  # the same deletion keeps its start time
     return Handover(deleting_uid=deleting.uid, starting_uid=starting.uid, started_at=_deletion_start(deleting, poll))
 
 
@@ -45,28 +47,30 @@ def _infer_handover(poll: Poll) -> Handover | None:
     """Infer whether one control-plane machine was starting while another was deleted, unobserved during an outage.
 
     The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
-    Return that overlap, or None.
+    Return None without such evidence.
     """
     machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    recorded = poll.run_state.handover
+    known_handover = poll.run_state.handover
     new_machines = [machine for machine in exclude_deleting(machines) if _is_new(machine, poll)]
-    joined = [machine for machine in new_machines if is_starting_member(machine, poll.run_state)]
-    if len(joined) != 1:
+    starting_machines = [machine for machine in new_machines if is_starting_member(machine, poll.run_state)]
+    if len(starting_machines) != 1:
         return None
-    starting = joined[0]
-    if recorded is not None and recorded.starting_uid == starting.uid:
-        return None
+    starting = starting_machines[0]
+    if known_handover is not None and known_handover.starting_uid == starting.uid:
+        return None  # this handover is already known
 
     deleting = [machine for machine in machines if machine.deleting_since is not None]
     if len(deleting) == 1:
-        since = _deletion_start(deleting[0], poll)
-        return Handover(deleting_uid=deleting[0].uid, starting_uid=starting.uid, started_at=since, is_inferred=True)
+        started_at = _deletion_start(deleting[0], poll)
+        return Handover(
+            deleting_uid=deleting[0].uid, starting_uid=starting.uid, started_at=started_at, is_inferred=True
+        )
 
-    # The deleted machine may be gone already, and even have a successor.
+    # The deleted machine may be gone already. Then a replica is missing, or an even newer machine has taken its place.
     replicas = sum(pool.replicas for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE))
     has_newer_machine = any(machine.created_at > starting.created_at for machine in machines)
-    has_moved_on = len(machines) < replicas or has_newer_machine
-    if has_moved_on and not deleting:
+    is_old_machine_gone = len(machines) < replicas or has_newer_machine
+    if is_old_machine_gone and not deleting:
         return Handover(deleting_uid=_ALREADY_GONE, starting_uid=starting.uid, started_at=poll.now, is_inferred=True)
     return None
 
@@ -76,9 +80,9 @@ def find_deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
 
     A machine that is still starting counts as down. One that only appears down during a workload API outage does not.
     """
-    control_plane = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    deleting = [machine for machine in control_plane if machine.deleting_since is not None]
-    down = [machine for machine in control_plane if machine.deleting_since is None and counts_as_down(machine, poll)]
+    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    deleting = [machine for machine in machines if machine.deleting_since is not None]
+    down = [machine for machine in machines if machine.deleting_since is None and counts_as_down(machine, poll)]
     if len(deleting) == 1 and len(down) == 1:
         return deleting[0], down[0]
     return None
@@ -92,8 +96,8 @@ def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
 
     The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
     """
-    members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
-    if starting.outdated_reasons and starting.created_at != max(member.created_at for member in members):
+    machines = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    if starting.outdated_reasons and starting.created_at != max(machine.created_at for machine in machines):
         return False
     return _is_new(starting, poll) and is_starting_member(starting, poll.run_state)
 
