@@ -2,6 +2,8 @@
 
 A successor can be Ready and still not work, so that a hook or a check fails. It may hold data by then, so a run removes
 it only if the operator names it with `--machine`.
+
+A `record` tracks one replacement, from the removal of the old machine until its successor has passed the checks.
 """
 
 from collections.abc import Iterable
@@ -29,7 +31,7 @@ from guards.core.verdict import Finding
 from guards.shared.remedies import Purpose, Remedy
 
 NO_FAILING_CHECK = "no-failing-check"
-"""The key of a `new-run` finding if no check failed after an open replacement. It is stored, for `explain`."""
+"""The key of a finding that asks for a new run while no successor fails a check. `explain` reads it later."""
 
 
 def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
@@ -47,7 +49,7 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
         if successor is None or pool is None or pool.is_exempt:
             continue
         if not record.successor_was_ready:
-            continue  # the successor holds no data, so it goes without being named
+            continue  # the successor holds no data, so an ordinary run can remove it
         if not record.gone_at or successor.maintenance_annotations:
             continue  # the old machine is not gone yet, or an operator has asked to leave the successor alone
 
@@ -66,7 +68,7 @@ def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
     return []
 
 
-def with_revert_retry(poll: Poll, ending: Finding) -> Finding:
+def with_revert_retry(poll: Poll, new_run_finding: Finding) -> Finding:
     """Return the finding that asks for a new run after a commit, with a retry as its first remedy if one is needed.
 
     That is the case if the commit reverts a change whose successor makes a check fail. An ordinary run would wait for
@@ -77,9 +79,9 @@ def with_revert_retry(poll: Poll, ending: Finding) -> Finding:
         if any(is_failing_check(wait) for wait in completion_waits(poll, record)):
             failing_records.append(record)
     if not failing_records:
-        return replace(ending, key=NO_FAILING_CHECK)
+        return replace(new_run_finding, key=NO_FAILING_CHECK)
     retries = [retry for retry in suggest_retries(poll, failing_records) if retry.finishes_a_revert]
-    return replace(ending, remedies=(*retries, *ending.remedies))
+    return replace(new_run_finding, remedies=(*retries, *new_run_finding.remedies))
 
 
 def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
@@ -89,6 +91,7 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
     if preparation.needs_commit or preparation.needs_shutdown:
         return retry
     if _is_reverted(poll, pool, successor) and _is_best_first_remedy(poll, record, successor):
+        # This purpose marks the retry as the last step of a revert, which ranks it first.
         return replace(retry, purpose=Purpose.FINISH)
     return retry
 
@@ -119,7 +122,7 @@ def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -
     if any(machine.maintenance_annotations for machine in poll.snapshot.machines):
         return False  # the maintenance may be why a check fails, and the retry would wait for its end
     if is_retried(poll, record):
-        return False  # this run is the retry, so whatever holds it comes first
+        return False  # this run already is the retry, so the operator must first fix what blocks it
     if successor.node_ready_status is not Ready.TRUE:
         return False  # it may have worked before it failed, and a repair would keep its data
     # No hook or check can have failed on a successor that no run has seen Ready.

@@ -1,7 +1,9 @@
-"""The `gate skip` remedies, which drop a replacement's hooks or close its record, and what each can lose.
+"""Suggest how to skip what a stuck machine replacement waits for, and state the risk of doing so.
 
 A replacement whose hook or check never passes stays open, and holds the next machine. With `capi-rollout gate skip`, an
 operator can drop only its pending hooks, drop only its wait for the workloads, or close the whole record.
+
+A record is the entry in the RolloutPermit that tracks one replacement. The successor is its new machine.
 """
 
 from collections.abc import Iterator
@@ -40,7 +42,7 @@ def skip_or_close_remedies(poll: Poll, record: Replacement) -> tuple[Remedy, ...
     if successor and may_come_up(poll, successor):
         return ()  # the replacement may still complete by itself
     if not record.gone_at:
-        return ()  # the old Machine uses the budget with or without a record
+        return ()  # the old Machine counts as unavailable until it is gone, so skipping would not help
 
     stored_record = find_stored_record(poll, record)
     if stored_record is None:
@@ -84,19 +86,22 @@ def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
     for machine in down_machines_with_data(poll):
         if machine.name in (record.removed_machine_name, record.successor_name):
             continue
-        if is_down(machine, poll) and _may_have_served(poll, machine):
+        if is_down(machine, poll) and _may_have_received_data(poll, machine):
             machines.append(machine)
     return machines
 
 
-def _may_have_served(poll: Poll, machine: Machine) -> bool:
+def _may_have_received_data(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine may have been in service, and so may have received data."""
     is_first_start = machine.was_never_available and may_come_up(poll, machine)
     return machine.name not in never_ready_workers(poll) and not is_first_start
 
 
 def skip_hooks_remedies(poll: Poll, record: Replacement) -> Iterator[Remedy]:
-    """Yield how to skip the hooks of each machine in the record, starting with those that have a round."""
+    """Yield a remedy for each removed machine whose `afterMachine` hooks are pending.
+
+    Machines with an open round, the group of Argo steps that runs a machine's hooks, come first.
+    """
     with_round = []
     without_round = []
     for departure in record.departures_awaiting_hooks:
@@ -109,10 +114,10 @@ def skip_hooks_remedies(poll: Poll, record: Replacement) -> Iterator[Remedy]:
         yield skip_hooks_remedy(poll, record, departure.machine_name)
 
 
-def skip_hooks_remedy(poll: Poll, record: Replacement, machine: str) -> Remedy:
+def skip_hooks_remedy(poll: Poll, record: Replacement, machine_name: str) -> Remedy:
     """Return how to drop one removed machine's pending hooks without closing the record."""
-    text = f"if you have done their work, skip all afterMachine hooks of {machine}"
-    return _remedy_with_risk(poll, record, text, commands.skip_hooks(poll, record, machine))
+    text = f"if you have done their work, skip all afterMachine hooks of {machine_name}"
+    return _remedy_with_risk(poll, record, text, commands.skip_hooks(poll, record, machine_name))
 
 
 def _remedy_with_risk(poll: Poll, record: Replacement, text: str, command: str) -> Remedy:
@@ -128,6 +133,7 @@ def is_only_data_safeguard(poll: Poll, record: Replacement) -> bool:
         return False  # the checks hold the next machine with or without the record
     if not has_data_safeguards(poll, record.pool_key):
         return False  # the record does not wait for any copies
+    # Data is at risk only if another machine with a Node has yet to be replaced.
     for machine in exclude_deleting(poll.snapshot.machines):
         if machine.outdated_reasons and machine.node_name and machine.name != record.successor_name:
             return True

@@ -55,7 +55,7 @@ def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
 
 
 def submit_named_machines(poll: Poll) -> str:
-    """Return the command for a run with this poll's scope, `repair` and named machines."""
+    """Return the command that repeats this run including its `--machine` flags, which `submit` leaves out."""
     parameters = poll.parameters
     flags = []
     if parameters.scope is not Scope.ALL:
@@ -111,7 +111,7 @@ def describe_machines(poll: Poll, *machines: Machine) -> str:
 
 
 def repair_remedy(poll: Poll, machine: Machine) -> Remedy:
-    """Return the remedy that keeps a failed machine and its data."""
+    """Return the advice to fix a failed machine by hand, which keeps its data. It does not start a repair run."""
     return inspection_remedy(f"repair {machine.name}", describe_machines(poll, machine))
 
 
@@ -157,9 +157,9 @@ def end_maintenance_remedy(poll: Poll, machine: Machine) -> Remedy:
 
     The operator should wait for a Ready Node, because a machine that is still down then counts as broken.
     """
-    marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_annotations)
+    removal_arguments = " ".join(f"{annotation}-" for annotation in machine.maintenance_annotations)
     text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
-    return safe_remedy(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
+    return safe_remedy(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {removal_arguments}"))
 
 
 def trigger_reconcile(poll: Poll, pool: Pool) -> str:
@@ -167,14 +167,14 @@ def trigger_reconcile(poll: Poll, pool: Pool) -> str:
     return kubectl(poll, f"annotate {pool.kubectl_resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
-def mark_for_deletion(poll: Poll, machine: str) -> str:
+def mark_for_deletion(poll: Poll, machine_name: str) -> str:
     """Return the kubectl command that annotates this Machine to be removed before the others in its pool."""
-    return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}=true")
+    return kubectl(poll, f"annotate {MACHINES} {machine_name} {DELETE_MACHINE}=true")
 
 
-def unmark_for_deletion(poll: Poll, machine: str) -> str:
+def unmark_for_deletion(poll: Poll, machine_name: str) -> str:
     """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
-    return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}-")
+    return kubectl(poll, f"annotate {MACHINES} {machine_name} {DELETE_MACHINE}-")
 
 
 def skip_upgrade_wait_remedy(poll: Poll, workers: Pool) -> Remedy:
@@ -216,7 +216,7 @@ def unmark_connected(poll: Poll) -> str:
 
 
 def close_replacement(poll: Poll, record: Replacement) -> str:
-    """Return the command that deletes an open record. Print `Replacement.skip_warning_message` with it."""
+    """Return the command that stops tracking an unfinished replacement. `describe_closing` has the warning for it."""
     since = _prefer_stored_record(poll, record).started_at_rfc3339
     return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
 
@@ -234,7 +234,7 @@ def describe_closing(record: Replacement) -> str:
     return f"close {record}, which discards {record.skip_warning_message}"
 
 
-def skip_hooks(poll: Poll, record: Replacement, machine: str) -> str:
+def skip_hooks(poll: Poll, record: Replacement, machine_name: str) -> str:
     """Return the command that drops one machine's pending hooks. It has no effect if it is run late or twice."""
-    flags = f"--replacement {record.name} --hooks-of {machine} --since {record.started_at_rfc3339}"
+    flags = f"--replacement {record.name} --hooks-of {machine_name} --since {record.started_at_rfc3339}"
     return cli(poll, "gate skip", flags)

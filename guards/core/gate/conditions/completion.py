@@ -8,7 +8,8 @@
 6. With `preconditions.workloads`, the old Node's workloads work again.
 
 If the successor is removed before that, the replacement returns to stage 1. A scale-down has no successor, and a
-machine that is updated in place is its own successor.
+machine that is updated in place is its own successor. The timestamps above are fields of `record`, the stored state of
+the replacement. Each is None until its stage is reached.
 """
 
 from collections.abc import Iterator
@@ -39,11 +40,11 @@ def describe_next_step(poll: Poll, record: Replacement) -> str | None:
     if is_retried(poll, record):
         return f"the retry of {record.successor_name}"
 
-    subjects = []
+    awaited = []
     for wait in completion_waits(poll, record):
         suffix = " (failing)" if is_failing_check(wait) else ""
-        subjects.append(wait.awaited_description + suffix)
-    return ", ".join(subjects) or None
+        awaited.append(wait.awaited_description + suffix)
+    return ", ".join(awaited) or None
 
 
 def completion_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
@@ -70,10 +71,10 @@ def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
     pool = find_record_pool(poll, record)
     if record.gone_at is None or record.is_scale_down or pool is None:
         return False
-    outdated = {machine.name for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons}
-    has_unusable_successor = record.successor_name in outdated and not record.successor_was_ready
-    is_vacant = not record.successor_name or has_unusable_successor
-    return is_vacant and waits_for_control_plane(poll.snapshot, pool)
+    outdated_names = {machine.name for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons}
+    has_unusable_successor = record.successor_name in outdated_names and not record.successor_was_ready
+    needs_new_machine = not record.successor_name or has_unusable_successor
+    return needs_new_machine and waits_for_control_plane(poll.snapshot, pool)
 
 
 def needs_run_to_complete(poll: Poll, record: Replacement) -> bool:
@@ -84,7 +85,7 @@ def needs_run_to_complete(poll: Poll, record: Replacement) -> bool:
 def has_data_safeguards(poll: Poll, pool_key: str) -> bool:
     """Return whether the pool with this key has a soak time, a health check or a per-machine hook.
 
-    A repair run treats every pool as if it had.
+    Always True in a repair run.
     """
     if poll.parameters.repair:
         return True

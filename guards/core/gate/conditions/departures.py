@@ -7,6 +7,9 @@ A `Departure` holds the inputs of one machine's hooks. It moves through the repl
 3. When the hooks have succeeded, it is dropped, and the soak time can begin.
 
 If w-1 leaves, and its successor w-4 fails and is removed too, one record can await the hooks of both.
+
+Below, `record` is the replacement as of this poll, `previous` is the version that an earlier poll stored, and `saved`
+is the `permitted_departure` of that version.
 """
 
 from dataclasses import replace
@@ -60,7 +63,7 @@ def _advance_departures(poll: Poll, record: Replacement, previous: Replacement) 
 
     available_at = record.available_at
     hooks_just_finished = previous.departures_awaiting_hooks and not awaiting_hooks
-    if available_at and hooks_just_finished:  # the soak time and the checks follow the hooks
+    if available_at and hooks_just_finished:  # restart the soak time and the checks, which count from this time
         available_at = poll.snapshot.server_time
     return replace(
         record,
@@ -78,8 +81,8 @@ def _may_need_new_hooks(poll: Poll, record: Replacement, previous: Replacement) 
     if is_same_machine and previous.removal_started_at == record.removal_started_at:
         return False
 
-    # A successor that was never Ready leaves nothing to clean up. But if it disappeared between two polls without a
-    # permit, it may have become Ready unseen.
+    # A second removal has begun, which takes the successor. If that was never Ready, its hooks have nothing to clean
+    # up. But if it disappeared between two polls without a permit, it may have become Ready unseen.
     vanished_unseen = previous.permitted_departure is None and find_machine(poll, record.removed_machine_name) is None
     return previous.successor_was_ready or vanished_unseen
 
@@ -89,7 +92,7 @@ def _find_started_departure(poll: Poll, record: Replacement, saved: Departure | 
     machine_name = record.removed_machine_name
     if record.is_in_place:  # the machine is its own successor
         machine = find_machine(poll, record.successor_name)
-        if machine and _was_updated(machine, saved):
+        if machine and _has_update_begun(machine, saved):
             machine_name = machine.name
 
     if not machine_name:
@@ -99,7 +102,7 @@ def _find_started_departure(poll: Poll, record: Replacement, saved: Departure | 
     return build_departure(poll, machine_name)
 
 
-def _was_updated(machine: Machine, saved: Departure | None) -> bool:
+def _has_update_begun(machine: Machine, saved: Departure | None) -> bool:
     """Return whether an in-place update is running, or has followed the machine's permit.
 
     A new timestamp on the Updating condition does not prove an update, because a restore or an upgrade of Cluster

@@ -41,7 +41,7 @@ def record_connection(poll: Poll) -> RunState:
 def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Delay the removal of machines that may hold data until the Ready Nodes have fresh heartbeats.
 
-    If only one machine is removed, it does not matter whether that machine is alive, unless it may hold a last copy.
+    A machine that is removed alone needs no heartbeat itself, unless it may hold the last copy of some data.
     """
     if removal.loss is Loss.NOTHING:
         return
@@ -60,14 +60,14 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
     if poll.parameters.repair:
         return ()
     if poll.run_state.is_read_only:  # a read-only CLI command repeats what the run has stored
-        # A wait that delays no machine delays the end of the step.
+        # A stored wait names the machines whose removal it delays. One without names delays the step's end.
         final_waits = [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
         return tuple(wait for wait in final_waits if wait.rule == "heartbeat")
     return tuple(_check_heartbeats(poll, exempt=None))
 
 
 def cluster_heartbeat_waits(poll: Poll) -> Iterator[Wait]:
-    """Yield a wait unless every Ready Node that stays has a fresh heartbeat."""
+    """Yield a wait unless every Ready Node has a fresh heartbeat, except those that are leaving or updating."""
     return _check_heartbeats(poll, exempt=None)
 
 
@@ -83,26 +83,28 @@ def is_heartbeat_failure(wait: Wait) -> bool:
 
 def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
     """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `exempt` needs no heartbeat."""
-    leases = poll.snapshot.heartbeats
-    if leases is None:
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats is None:
         if poll.run_state.was_cluster_connected:
             yield _disconnected_wait(poll)
         return
-    if leases.error or leases.is_outdated(poll.now):
-        yield _unreadable_leases_wait(poll, leases)
+    if heartbeats.error or heartbeats.is_outdated(poll.now):
+        yield _unreadable_leases_wait(poll, heartbeats)
         return
 
     other_machines = [machine for machine in poll.snapshot.machines if machine is not exempt]
     ready_machines = [machine for machine in other_machines if _needs_heartbeat(machine, poll)]
-    silent_machines = [machine for machine in ready_machines if leases.status_of(machine.node_name) in _FAILURE_TEXTS]
+    silent_machines = [
+        machine for machine in ready_machines if heartbeats.status_of(machine.node_name) in _FAILURE_TEXTS
+    ]
     if silent_machines:
-        yield _silent_nodes_wait(poll, leases, silent_machines)
-    elif any(leases.status_of(machine.node_name) is HeartbeatStatus.AWAITED for machine in ready_machines):
+        yield _silent_nodes_wait(poll, heartbeats, silent_machines)
+    elif any(heartbeats.status_of(machine.node_name) is HeartbeatStatus.AWAITED for machine in ready_machines):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE_WAIT_KEY)
 
 
-def _unreadable_leases_wait(poll: Poll, leases: Heartbeats) -> Wait:
-    cause = leases.error or "no current result"
+def _unreadable_leases_wait(poll: Poll, heartbeats: Heartbeats) -> Wait:
+    cause = heartbeats.error or "no current result"
     remedies = (
         safe_remedy("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect")),
         _ignore_heartbeats_remedy(poll),
@@ -119,10 +121,10 @@ def _disconnected_wait(poll: Poll) -> Wait:
     return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED_KEY, remedies=remedies)
 
 
-def _silent_nodes_wait(poll: Poll, leases: Heartbeats, machines: list[Machine]) -> Wait:
+def _silent_nodes_wait(poll: Poll, heartbeats: Heartbeats, machines: list[Machine]) -> Wait:
     causes = []
     for machine in machines:
-        cause = _FAILURE_TEXTS[leases.status_of(machine.node_name)]
+        cause = _FAILURE_TEXTS[heartbeats.status_of(machine.node_name)]
         causes.append(f"Node {machine.node_name} of Machine {machine.name} {cause}")
 
     nodes = join_truncated(machine.node_name for machine in machines)

@@ -67,35 +67,37 @@ def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
 def _blocks_removal(poll: Poll, pool: Pool, removal: Removal, marked: Machine) -> bool:
     """Return whether the removal could take the marked machine, or needs it to stay up."""
     # A marked control-plane machine may be switched off at any moment, so etcd cannot spare another member that votes.
-    # A degraded machine may still vote, unlike a broken one.
+    # `Loss` ranks removals by impact: above BROKEN, the machine to remove may still be running, and so may vote.
     costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
     if costs_a_vote and marked.scope is Scope.CONTROL_PLANE:
         return True
-    # A retry ignores failing checks, so nothing would show that a marked host's copies of the data are offline.
+    # A retry, which replaces a faulty new machine that the operator has named, ignores failing checks.
+    # Nothing would then show that a marked host's copies of the data are offline.
     if is_named_retry(poll, pool, removal):
         return True
     return _could_remove(removal, marked) or _relies_on_paused_machine(poll, pool, marked)
 
 
-def _could_remove(removal: Removal, machine: Machine) -> bool:
+def _could_remove(removal: Removal, marked: Machine) -> bool:
     """Return whether the removal's permit could be used to remove this machine.
 
     A worker's permit names only the MachineSet, which may prefer a marked machine as soon as its host is off.
     """
-    if machine in removal.machines:
+    if marked in removal.machines:
         return True
-    if removal.permit.kind != MACHINE_SET or machine.machine_set_uid != removal.permit.uid:
+    if removal.permit.kind != MACHINE_SET or marked.machine_set_uid != removal.permit.uid:
         return False
     # The `delete-machine` annotation takes precedence over health.
-    if machine.has_delete_annotation:
+    if marked.has_delete_annotation:
         return True
     return not all(expected.has_delete_annotation for expected in removal.machines)
 
 
 def _relies_on_paused_machine(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether a removal in `pool` relies on this machine although its status is frozen.
+    """Return whether the machine is paused, and a removal in `pool` is safe only if that machine is up.
 
-    A paused Machine stays Ready when its host is off, so no removal may rely on it, in whichever scope it is.
+    A paused Machine stays Ready when its host is off, so its status proves nothing. Every removal relies on the control
+    plane. It relies on a worker only if the two share an unavailability budget.
     """
     if not machine.paused:
         return False
@@ -116,8 +118,10 @@ def _can_reorder(poll: Poll, pool: Pool, removal: Removal, blockers: Sequence[Ma
 def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blockers: Sequence[Machine]) -> Finding:
     """Add the remedy that makes the controller pick the expected machines instead of the marked `blockers`."""
     unannotated = [machine for machine in removal.machines if not machine.has_delete_annotation]
-    steps = [commands.mark_for_deletion(poll, machine.name) for machine in unannotated]
-    steps += [commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.has_delete_annotation]
+    annotate_commands = [commands.mark_for_deletion(poll, machine.name) for machine in unannotated]
+    annotate_commands += [
+        commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.has_delete_annotation
+    ]
     text = f"{finding.text}, and the controller could remove {join_machine_names(blockers)} instead"
-    reorder = multi_command_remedy(f"make {removal} go first", steps)
+    reorder = multi_command_remedy(f"make {removal} go first", annotate_commands)
     return replace(finding, text=text, remedies=(*finding.remedies, reorder))

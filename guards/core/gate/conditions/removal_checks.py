@@ -46,6 +46,7 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
     waits = list(check_waits_for_machines(poll, pool, removal.machines, broken=is_broken, deferred=deferred))
 
     if any(is_failing_check(wait) for wait in waits):
+        # Detect a deadlock: the check may need a worker that Cluster API creates only after this upgrade.
         cycle = describe_upgrade_cycle(poll, pool, "a check fails")
         if cycle:
             yield Wait("cycle", cycle, key=removal.key, remedies=upgrade_cycle_remedies(poll, removal), urgent=True)
@@ -54,12 +55,12 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
     """Return the checks that a retry leaves to the next successor, because the current one may be why they fail."""
-    if is_named_retry(poll, pool, removal) and not _has_passed_its_checks(poll, removal):
+    if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
     return []
 
 
-def _has_passed_its_checks(poll: Poll, removal: Removal) -> bool:
+def _removes_checked_successor(poll: Poll, removal: Removal) -> bool:
     """Return whether the removal takes an available successor whose health checks have already passed.
 
     Such a successor has rebuilt its copies of the data. If a check fails now, they may be the last copies.
@@ -78,16 +79,16 @@ def check_waits_for_machines(
     """Yield a reason to wait for each health check that does not yet allow these machines to be removed.
 
     The pool's own checks apply, and so do those of any other pool in which a replacement is in progress. A
-    `deferred` check holds nothing while it fails.
+    check in `deferred` is ignored while it fails.
 
     Set `broken` if the machines are broken. A failing check with `skipForRepair` may then be skipped.
     """
-    started = [
+    started_records = [
         record for record in open_replacements(poll) if record.removal_started_at and not record.awaits_only_workloads
     ]
-    disturbed_at = last_disturbance_time(poll, pool, started)
+    disturbed_at = last_disturbance_time(poll, pool, started_records)
     removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
-    pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started]
+    pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started_records]
     for check in checks_for_pools(poll, pool_keys):
         wait = find_check_wait(poll, check, disturbed_at, removal_name)
         if wait is None:

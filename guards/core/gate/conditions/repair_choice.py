@@ -26,7 +26,11 @@ from guards.parameters import Scope
 
 
 def machine_choice_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
-    """Yield a hold unless every machine that the controller could pick may go now."""
+    """Yield a reason to withhold the permit, unless every machine that the controller could pick may go now.
+
+    The first reason that applies is reported: nothing is down, the operator must name the machine, it has not been down
+    for `repairAfter`, or the controller could pick another machine.
+    """
     repairable = repair_candidates(poll, pool, removal)
     if not repairable:
         yield Finding("repair", "a repair run removes no available machine")
@@ -49,7 +53,7 @@ def machine_choice_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
         yield _alternatives_finding(poll, chosen, alternatives, repairable)
         return
 
-    spares_available_machines = removal.takes_only_unavailable and _precede_available_machines(poll, pool, chosen)
+    spares_available_machines = removal.takes_only_unavailable and _go_before_available_machines(poll, pool, chosen)
     if not spares_available_machines:
         text = f"the controller could remove an available machine instead of {join_machine_names(chosen)}"
         yield Finding("delete-machine", text)
@@ -58,7 +62,7 @@ def machine_choice_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[F
 def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the machines from which this removal may take one.
 
-    Empty machines are preferred to those with data. Among the preferred machines, those that have been down for
+    Machines without data are preferred to others. Among the preferred machines, those that have been down for
     long enough are preferred to those that may still come back.
     """
     allowed = []
@@ -68,15 +72,16 @@ def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[
         if machine.name in poll.parameters.repair_machines or not name_required_reason(poll, machine):
             allowed.append(machine)
 
-    empty = [machine for machine in allowed if holds_no_data(poll, machine)]
-    preferred = empty or allowed
-    due = [machine for machine in preferred if not _may_come_back(poll, machine)]
-    return due or preferred
+    without_data = [machine for machine in allowed if holds_no_data(poll, machine)]
+    preferred = without_data or allowed
+    down_long_enough = [machine for machine in preferred if not _may_come_back(poll, machine)]
+    return down_long_enough or preferred
 
 
 def name_required_reason(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
     if holds_no_data(poll, machine):
+        # The machine seems never to have been in service, but other evidence can still point to data on its disks.
         if reason := may_hold_data_reason(poll, machine):
             return reason
         if machine in recorded_last_copies(poll):
@@ -96,11 +101,11 @@ def _alternatives_finding(
 ) -> Finding:
     """Return the hold for a permit that the controller could use for one of `alternatives` instead of `chosen`."""
     all_go_soon = all(_awaits_only_repair_after(poll, machine, repairable) for machine in alternatives)
-    other_names = join_machine_names(alternatives)
+    alternative_names = join_machine_names(alternatives)
     if all_go_soon and not holds_no_data(poll, chosen[0]):  # it then does not matter which one goes first
-        return Finding("repair-after", f"{other_names} may still come back")
+        return Finding("repair-after", f"{alternative_names} may still come back")
     chosen_names = join_machine_names(chosen)
-    return Finding("delete-machine", f"the controller could remove {other_names} instead of {chosen_names}")
+    return Finding("delete-machine", f"the controller could remove {alternative_names} instead of {chosen_names}")
 
 
 def _awaits_only_repair_after(poll: Poll, machine: Machine, repairable: list[Machine]) -> bool:
@@ -118,7 +123,7 @@ def _may_come_back(poll: Poll, machine: Machine) -> bool:
     return classify_loss(poll, machine) > Loss.DEGRADED
 
 
-def _precede_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
+def _go_before_available_machines(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
     """Return whether the controller is certain to pick one of `chosen` before any available machine.
 
     A MachineSet prefers machines that report a failure. It gives no such priority to a machine whose kubelet has merely

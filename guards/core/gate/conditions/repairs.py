@@ -1,4 +1,4 @@
-"""The holds of a repair run, which take the place of the budget and of the rollout order.
+"""Decide when a repair run withholds a permit. These rules (holds) replace the usual budget and rollout order.
 
 An operator starts a repair run (`submit --repair`) when too many machines are down for an ordinary run. It removes only
 machines that were unavailable when it began, one at a time: a control-plane member, then the empty workers, then the
@@ -47,8 +47,8 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
 
     to_wipe = machines_with_data(removal)
     if len(to_wipe) > 1:
-        listed = join_machine_names(to_wipe)
-        text = f"Cluster API would remove {listed} in one write, and a repair run allows one machine at a time"
+        names = join_machine_names(to_wipe)
+        text = f"Cluster API would remove {names} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
     yield from machine_choice_holds(poll, pool, removal)
     if pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
@@ -69,10 +69,11 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
 
     heartbeats = poll.snapshot.heartbeats
     if heartbeats and heartbeats.read_at is None and not heartbeats.error:
-        yield Finding("order", "waiting for the Node Leases")  # `name_required_reason` needs them
+        yield Finding("order", "waiting for the Node Leases")  # they help to tell whether a machine may hold data
 
 
 def _exclude_damaged_workers(poll: Poll, machines: Iterable[Machine]) -> list[Machine]:
+    """Leave out the workers that were already down when the repair run began."""
     down_at_start = damaged_uids(poll)
     return [machine for machine in machines if machine.scope is Scope.CONTROL_PLANE or machine.uid not in down_at_start]
 
@@ -86,12 +87,12 @@ def _check_successor_is_created(poll: Poll, pool: Pool, removal: Removal) -> Ite
 
 def _check_controller_will_act(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield why the MachineDeployment controller would not use a permit, although a machine is outdated and down."""
-    blocking = find_scale_down_blockers(poll, pool, removal)
-    if not blocking:
+    blockers = find_scale_down_blockers(poll, pool, removal)
+    if not blockers:
         return
 
-    text = f"Cluster API removes no outdated machine of this MachineSet while {names_with_verb(blocking)} unavailable"
-    if any(_is_first_boot(poll, machine) for machine in blocking):
+    text = f"Cluster API removes no outdated machine of this MachineSet while {names_with_verb(blockers)} unavailable"
+    if any(_is_first_boot(poll, machine) for machine in blockers):
         yield Finding("order", text)  # it may still become available, so no operator is needed yet
     else:
         yield Finding("repair", text)
@@ -103,7 +104,7 @@ def _is_first_boot(poll: Poll, machine: Machine) -> bool:
 
 
 def find_scale_down_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
-    """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does.
+    """Return the unavailable machines that keep the controller from requesting this removal. Empty if none do.
 
     Unavailable machines in the pool's other MachineSets, such as a successor that never started, can make the
     controller stop scaling down the outdated one. A permit would then go unused.
