@@ -747,3 +747,8 @@ def test_quorum_counts_an_override_that_follows_an_expired_one() -> None:
 def test_quorum_counts_a_new_permit_that_follows_a_used_one() -> None:
     permits = [permit("cp-2", granted_at=after(-200)), permit("cp-2", granted_at=after(-10))]
     assert "quorum" in violated(CP_1, cp=OLD, updated={"cp-2": 100}, permits=permits)
+
+
+def test_quorum_counts_an_override_that_follows_one_for_a_current_set() -> None:
+    reverted = override(MACHINE_SET, "w-new", generation=1, min_replicas=2)
+    assert "quorum" in violated(CP_1, cp=OLD, overrides=[reverted, override(MACHINE, "cp-3")])

@@ -125,3 +125,8 @@ def test_storing_the_result_of_a_remediation_action_keeps_the_order_of_the_actio
     lease_state = with_remediation(with_remediation(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
     after = with_remediation_state(lease_state, ACT, ActionState.PROVEN)
     assert [act.state for act in after.remediations] == [ActionState.PROVEN, ActionState.INTENDED]
+
+
+def test_remediation_that_follows_a_refused_reboot_counts() -> None:
+    lease_state = LeaseState(remediations=(replace(ACT, state=ActionState.REFUSED), ACT))
+    assert find_budgeted_remediations(lease_state, snapshot()) == (ACT,)

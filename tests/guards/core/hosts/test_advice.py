@@ -156,3 +156,8 @@ def test_awaited_host_and_spare_host_are_both_reported_in_either_order(numbers) 
 def test_spare_host_does_not_hide_a_host_with_a_last_copy() -> None:
     (finding,) = advice.last_copy_host_findings(poll_with(host(number=7), host(), **FAILED))
     assert says(finding.text, "s-0", "must not be rebooted")
+
+
+def test_notification_key_of_a_spare_host_includes_its_risk() -> None:
+    (finding,) = advice.spare_host_findings(poll_with(host(ready_peer_names=("w-9",)), w="new new", **BY_HAND))
+    assert finding.key == "s-0 w-0 released last-copy/w-9"

@@ -42,3 +42,9 @@ def test_permitted_peer_is_excused_behind_a_machine_that_stays() -> None:
     poll = poll_with(cp="new deleting new", permits=[permit("cp-2")])
     hosts = {"s-0": host(ready_peer_names=("cp-1", "cp-2"))}
     assert without_permitted_peers(poll, hosts)["s-0"].ready_peer_names == ("cp-1",)
+
+
+def test_permitted_peer_is_excused_behind_a_machine_with_recorded_peers() -> None:
+    poll = poll_with(cp="new deleting new", permits=[permit("cp-2")])
+    hosts = {"s-0": host(machine_name="cp-1", ready_peer_names=("cp-2", "cp-3"))}
+    assert without_permitted_peers(poll, hosts)["s-0"].ready_peer_names == ("cp-3",)

@@ -237,3 +237,12 @@ def test_run_keeps_waiting_for_a_slowly_booting_machine_although_max_remediation
     found = decide_remediation(poll, done(down("w-9")), target.scope, TalosAnswers(NOON, {target.uid: own}, {}))
     assert found.is_exhausted is ends
     assert found.order is None
+
+
+def test_wait_for_a_booting_machine_reports_its_objections_instead_of_the_used_up_budget() -> None:
+    target = down("w-1")
+    own = TalosAnswer("10.0.0.1", "node-w-1", "v1.12.4", 0, 5 * HOUR, "installing")
+    poll = Poll(snapshot(target), down_for_hours(target), parameters(maxRemediations="1"))
+    found = decide_remediation(poll, done(down("w-9")), target.scope, TalosAnswers(NOON, {target.uid: own}, {}))
+    assert any("installing" in finding.text for finding in found.findings)
+    assert "R-budget" not in {finding.rule for finding in found.findings}

@@ -15,6 +15,8 @@ from guards.core.gate.conditions.preconditions import (
     reasons_not_to_start,
     unmet_preconditions,
 )
+from guards.core.gate.conditions.removal_preconditions import precondition_holds, precondition_waits
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
@@ -24,7 +26,7 @@ from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against
-from tests.support.gate.polls import NEW, OLD, cases, machine_set, make_poll, record
+from tests.support.gate.polls import NEW, OLD, cases, machine_set, make_poll, pool_of, record, sets
 from tests.support.gate.preconditions import permitted, with_results
 
 POOLS = {"cp": "TalosControlPlane cp", "w": "MachineDeployment w", "x": "MachineDeployment x"}
@@ -494,3 +496,19 @@ def test_failure_that_needs_a_commit_ends_the_run_although_the_controllers_are_a
 def test_probe_without_a_result_is_unmet_only_for_a_run(observes):
     poll = make_poll(w=OLD, preconditions="references", run_state={"is_read_only": observes})
     assert bool(unmet_preconditions(poll)) is not observes
+
+
+@pytest.mark.parametrize("find", [precondition_holds, precondition_waits])
+def test_failure_in_another_pool_does_not_hide_one_that_blocks_a_repair(find):
+    poll = probed(failed("w", "version-skew"), failed("x", "version-skew", "own"), w=OLD, x="old+broken old old")
+    pool = pool_of(poll, "x")
+    (removal,) = predict_removals(poll, pool)
+    assert [each.rule for each in find(poll, pool, removal)] == ["version-skew"]
+
+
+def test_failure_does_not_block_dropping_an_unfilled_replica():
+    poll = probed(failed("w"), w="old old", w_pool=sets(3, 0))
+    pool = pool_of(poll, "w")
+    (removal,) = predict_removals(poll, pool)
+    assert removal.machines == ()
+    assert list(precondition_waits(poll, pool, removal)) == []

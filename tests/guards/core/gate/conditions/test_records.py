@@ -244,3 +244,16 @@ def test_record_with_a_successor_does_not_drop_an_older_one():
     )
     poll = polls.make_poll(w="old rebooting", records=[polls.record("w", "w-2"), vacant])
     assert {record.name: record.available_at for record in open_replacements(poll)} == {"w-0": None, "w-8": None}
+
+
+@pytest.mark.parametrize(
+    "ignored",
+    [succeeded("cp-9", "cp-3", has_passed_checks=True, available_at=ago(100)), vacant("w-0")],
+    ids=["awaits-only-workloads", "worker"],
+)
+def test_replacement_that_delays_no_repair_does_not_hide_a_later_one(
+    ignored: Replacement, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    later = vacant("cp-0")
+    monkeypatch.setattr("guards.core.gate.conditions.records.open_replacements", lambda _: (ignored, later))
+    assert other_replacements(make_poll(), [CP_2], broken=True) == [later]

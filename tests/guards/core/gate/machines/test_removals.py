@@ -215,3 +215,12 @@ def test_marked_worker_that_is_down_could_go_if_the_write_removes_any_machine(st
     pool = pool_of(poll, "w")
     (removal,) = predict_removals(poll, pool)
     assert [m.name for m in removal_candidates(poll, pool, removal)] == names
+
+
+@pytest.mark.parametrize(("repair", "min_replicas"), [(False, 3), (True, 1)])
+def test_repair_run_predicts_a_held_scale_down_of_an_old_set_from_the_controllers_counts(repair, min_replicas):
+    """The controller counts all four machines as available, although only two are stable."""
+    poll = make_poll(w="old old old+just-ready old+just-ready", w_pool={"replicas": 2}, repair=repair)
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
+    (removal,) = predict_removals(poll, pool_of(poll, "w"))
+    assert removal.permit.min_replicas == min_replicas

@@ -39,6 +39,7 @@ REQUESTS = {
     "an unfilled replica and a spare machine": (3, {"old": "+++.", "new": ""}, {"old": 2}),
     "unfilled replicas, although none is spare": (4, {"old": "++...", "new": ""}, {"old": 2}),
     "an unfilled replica leaves the spare one": (3, {"old1": "+", "old2": "++.", "new": ""}, {"old1": 1, "old2": 1}),
+    "an unfilled replica costs no spare machine": (3, {"old1": "++-.", "old2": "++", "new": ""}, {"old1": 3}),
     "a machine that is down uses up the spare one": (3, {"old1": "+", "old2": "++-", "new": ""}, {"old2": 1}),
     "only available machines count as spare": (2, {"old1": "++", "old2": "+--", "new": ""}, {"old1": 1, "old2": 2}),
     "one machine of a degraded MachineSet if nothing else moves": (3, {"old": "+--", "new": ""}, {"old": 1}),
