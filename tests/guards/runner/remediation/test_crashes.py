@@ -29,6 +29,7 @@ ACTING = frozenset(
         "runner/absences.py",
         "runner/run_outcome.py",
         "runner/session.py",
+        "kube/lease/bodies.py",
         "kube/lease/lock.py",
     )
 )
@@ -96,12 +97,12 @@ def test_crash_at_any_call_around_remediation_never_repeats_action(step: str, he
 @pytest.mark.skipif("mutmut" in sys.modules, reason="it finds the act by its name, which mutmut changes")
 def test_crash_at_any_line_of_remediation_never_repeats_action(deep: bool) -> None:
     """Without --deep it takes every tenth line. The test above always crashes around every call."""
-    with crash_at_line(0, "_attempt", ACTING) as seen:
+    with crash_at_line(0, "attempt", ACTING) as seen:
         assert bench_of("workers", heals=True).run().exit is Exit.DONE
     assert seen[0] > 50
     for number in range(1, seen[0] + 1, 1 if deep else 10):
         bench = bench_of("workers", heals=True)
-        with pytest.raises(Crash), crash_at_line(number, "_attempt", ACTING):
+        with pytest.raises(Crash), crash_at_line(number, "attempt", ACTING):
             bench.run()
         assert_safe(bench, started_again(bench))
 
