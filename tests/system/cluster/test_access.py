@@ -1,5 +1,5 @@
 """Tests on a real API server that each exported ServiceAccount has exactly the permissions declared in
-`guards.kube.access`.
+`guards.kube.rbac`.
 """
 
 import json

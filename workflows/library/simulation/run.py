@@ -94,8 +94,8 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         target = resolve_target(site, cluster, parameters, namespace=None)
         cluster_entry = find_cluster_entry(site, target.parameters)
         _require_simulated_provider(site, cluster_entry)
-        parameter_texts = _parameter_values(site, cluster_entry, target.arguments)
-        simulated_parameters = build_run_parameters(parameter_texts)
+        values = _parameter_values(site, cluster_entry, target.arguments)
+        simulated_parameters = build_run_parameters(values)
 
         # Build the simulated cluster, and change the version of its pools.
         blueprint, pools_of_assumed_size = build_blueprint(site, cluster_entry, pools or {})
@@ -124,7 +124,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         warning_texts = [*caveats.collect_export_warnings(site), *target.flag_warnings]
 
         # Run the steps, and record the state of the machines along the way.
-        recorder = MomentRecorder(world, parameter_texts)
+        recorder = MomentRecorder(world, values)
         workflow = SimulatedWorkflow(environment, simulated_parameters)
         result = workflow.run()
         warning_texts += _collect_warnings(workflow, result, environment, target.parameters)
@@ -149,8 +149,8 @@ class _TestEnvironment(SimulatedEnvironment):
     def hook_retry_limit(self, phase: Phase, name: str) -> int:
         return self.hooks.hooks_by_key[HookKey(phase, name)].retries
 
-    def call_hook(self, phase: Phase, name: str, parameter_texts: dict[str, str]) -> HookAttempt:
-        return self.hooks.call(phase, name, parameter_texts, self.world.now())
+    def call_hook(self, phase: Phase, name: str, values: dict[str, str]) -> HookAttempt:
+        return self.hooks.call(phase, name, values, self.world.now())
 
     def check_failure_message(self, check: Check) -> str:
         return "a simulated fault" if self.faults.is_check_failing(check) else ""
@@ -171,16 +171,16 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
 
 def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
-    parameter_texts = {
+    values = {
         "pollInterval": _POLL_INTERVAL,
         **default_run_parameters(site, cluster.namespace, cluster.name),
         **arguments,
         "deadline": site.argo.deadline,
     }
     if not site.remediation.enabled:
-        parameter_texts["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
-    simulated = {name: value for name, value in parameter_texts.items() if name not in _UNSIMULATED_PARAMETERS}
-    if WORKLOADS_ENTRY in parameter_texts.get("preconditions", "").split(","):
+        values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
+    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
+    if WORKLOADS_ENTRY in values.get("preconditions", "").split(","):
         simulated["preconditions"] = WORKLOADS_ENTRY  # the only one for which the simulator has objects
     return simulated
 
