@@ -7,10 +7,9 @@ import os
 import threading
 from contextlib import closing, suppress
 
-from guards.command_line import Command, read_command
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.flags import BadInput
+from guards.flags import BadInput, Command, read_command
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect

@@ -86,9 +86,7 @@ def commands(command: Any, name: str = "cli") -> Traits:
 
 
 def step_program() -> Traits:
-    flags = import_module("guards.flags")  # earlier releases have the parser here
-    command_line = flags if hasattr(flags, "_parser") else import_module("guards.command_line")
-    for action in command_line._parser()._actions:
+    for action in import_module("guards.flags")._parser()._actions:
         yield from (("step arguments", word) for word in action.option_strings or action.choices or ())
     for knob in import_module("guards.parameters").KNOBS:
         traits = knob.flag, knob.env, f"default {knob.default}", *(f"choice {each}" for each in knob.choices or ())

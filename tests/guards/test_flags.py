@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from guards.command_line import read_command
 from guards.exits import Exit
-from guards.flags import BadInput, read_parameters
+from guards.flags import BadInput, read_command, read_parameters
 from guards.parameters import KNOBS
 from guards.subcommand_parameters import BackstopParameters
 

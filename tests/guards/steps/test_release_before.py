@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from guards.command_line import read_command
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
+from guards.flags import read_command
 from guards.output.journal import OUTPUTS_FOLDER, Journal
 from guards.parameters import Parameters
 from guards.simulator.simulation import Simulation

@@ -10,7 +10,7 @@ RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/rbac.py", "work
 UNATTENDED, LOOK, FLAGS = (
     "guards/core/requests/lost_events.py",
     "guards/runner/backstop/lost_events.py",
-    "guards/command_line.py",
+    "guards/flags.py",
 )
 T, U, L = (
     "tests/workflows/manifests/test_trigger.py::",

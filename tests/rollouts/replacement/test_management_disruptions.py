@@ -8,7 +8,7 @@ import pytest
 
 from guards import __main__ as entry
 from guards import start
-from guards.command_line import Command
+from guards.flags import Command
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, Hooked
