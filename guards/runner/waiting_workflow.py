@@ -5,6 +5,7 @@ with `argo suspend`, and the later `argo resume` completes that node too, althou
 `RunState.suspended_approval_id` holds the ID of such a node, so that it does not count.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from guards.core.rollout.tracking.approvals import note_manual_suspension, void_accidental_approval
@@ -74,14 +75,18 @@ def void_earlier_approval(run_state: RunState, workflow: Object) -> RunState:
     return replace(run_state, suspended_approval_id=NO_APPROVAL_ID)
 
 
-def has_pending_approval_changed(poller: Poller, old_workflow: Object) -> bool:
-    """Return whether the approval that was pending in `old_workflow`, or that Workflow's suspension, has changed.
+def approval_change_detector(poller: Poller, old_workflow: Object) -> Callable[[], bool]:
+    """Return a function that tells whether a pending approval, or the Workflow's suspension, has changed since now.
 
     The Workflow must be reread, because no watch notices when an operator resumes it.
     """
     old_approval = find_requested_approval(old_workflow)
-    if old_approval is None or not old_approval.is_pending:
-        return False
-    workflow = fetch_workflow_and_track_approval(poller)
-    approval = find_requested_approval(workflow)
-    return approval != old_approval or is_suspended(workflow) != is_suspended(old_workflow)
+    was_suspended = is_suspended(old_workflow)
+
+    def has_changed() -> bool:
+        if old_approval is None or not old_approval.is_pending:
+            return False
+        workflow = fetch_workflow_and_track_approval(poller)
+        return find_requested_approval(workflow) != old_approval or is_suspended(workflow) != was_suspended
+
+    return has_changed
