@@ -67,12 +67,12 @@ def test_local_chart_is_validated_with_its_release_values(
     values = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: v}\ndata: {values.yaml: 'surge: 1'}\n"
     files = CHART | {"v.yaml": values, "charts/lab/live.yaml": "replicas: 1\n"} | ({"by.yaml": by} if by else {})
     kept = {("health-override", "error")}  # Helm applies all at once: no wave waits there
-    assert said(written(tmp_path, files), helm=program("helm")) - kept == expected
+    assert said(written(tmp_path, files), helm_path=program("helm")) - kept == expected
 
 
 def test_chart_finding_is_reported_at_its_template_file(program: Callable[[str], str], tmp_path: Path) -> None:
     found = report(
-        written(tmp_path, CHART | {"by.yaml": release(", values: {surge: 1}")}), helm=program("helm")
+        written(tmp_path, CHART | {"by.yaml": release(", values: {surge: 1}")}), helm_path=program("helm")
     ).findings
     assert [(each.place.path.removeprefix(f"{tmp_path}/"), each.place.line) for each in found] == [(TEMPLATE, 1)]
 
@@ -82,11 +82,13 @@ def test_helm_chart_that_fails_to_render_is_an_error_if_it_is_deployed_and_other
 ) -> None:
     """A chart that nothing deploys gets only a warning, because its missing values may be supplied elsewhere."""
     bad = CHART | {"charts/lab/templates/bad.yaml": "{{ required `a name` .Values.name }}\n"}
-    alone = report(written(tmp_path / "alone", bad), helm=program("helm")).findings
+    alone = report(written(tmp_path / "alone", bad), helm_path=program("helm")).findings
     assert [(each.rule, str(each.severity), "a name" in each.description) for each in alone] == [
         ("unread", "warning", True)
     ]
-    assert said(written(tmp_path / "used", bad | {"by.yaml": release()}), helm=program("helm")) == {("build", "error")}
+    assert said(written(tmp_path / "used", bad | {"by.yaml": release()}), helm_path=program("helm")) == {
+        ("build", "error")
+    }
 
 
 def test_helm_fetches_no_remote_schema_and_runs_within_the_memory_limit(
@@ -111,7 +113,7 @@ def test_missing_chart_dependency_is_not_fetched_and_gives_a_warning(
     """A missing dependency is only a warning, because most charts in a GitOps repository just wrap a remote chart."""
     needs = "dependencies: [{name: other, version: 1.0.0, repository: 'https://charts.example.org'}]\n"
     tree = written(tmp_path, KUSTOMIZED | {"charts/x/Chart.yaml": CHART["charts/lab/Chart.yaml"] + needs})
-    (found,) = report(tree, helm=program("helm")).findings
+    (found,) = report(tree, helm_path=program("helm")).findings
     assert found.rule == "unread"
     assert str(found.severity) == "warning"
     assert found.next_command.startswith("helm dependency build ")
