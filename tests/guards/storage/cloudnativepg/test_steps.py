@@ -168,6 +168,18 @@ def test_the_wait_for_a_silent_primary_leaves_time_to_heal_another_cluster() -> 
     assert (world.now - began).total_seconds() <= MAX_EVIDENCE_AGE_SECONDS - 10
 
 
+@pytest.mark.parametrize("refused_first", [True, False])
+def test_a_cluster_that_lost_its_primary_does_not_keep_another_from_healing(refused_first: bool) -> None:
+    if refused_first:
+        world = World().cluster("w2", "w3", name="a").cluster("w1", "w2")
+    else:
+        world = World().cluster("w1", "w2").cluster("w2", "w3", name="z")
+    world, record = replaced(world)
+    for action in steps.discard(world.call(), record):
+        action.apply()
+    assert world.deleted == INSTANCE
+
+
 def test_a_new_instance_that_took_the_name_is_left_alone() -> None:
     world, record = replaced()
     discard(world.call(), record)
