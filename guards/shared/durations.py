@@ -36,11 +36,12 @@ def parse_go_seconds(text: str) -> float:
 
 
 def format_duration(value: timedelta) -> str:
-    """Format a duration in its shortest form, in whole seconds: `1h30m`, `45m`, `12s`, `0s`."""
+    """Format a duration in whole seconds: `1h30m`, `45m`, `1h0m12s`, `0s`."""
     seconds = max(0, int(value.total_seconds()))
-    parts = []
+    parts: list[str] = []
     for unit, unit_seconds in _SECONDS_PER_UNIT.items():
         count, seconds = divmod(seconds, unit_seconds)
-        if count:
+        is_between_units = bool(parts) and seconds > 0
+        if count or is_between_units:  # `1h40s` is easily misread as `1h40m`
             parts.append(f"{count}{unit}")
     return "".join(parts) or "0s"

@@ -71,6 +71,10 @@ def test_duration_is_formatted_in_its_shortest_form(seconds: float, text: str) -
     assert format_duration(timedelta(seconds=seconds)) == text
 
 
+def test_zero_minutes_are_shown_between_hours_and_seconds() -> None:
+    assert format_duration(timedelta(hours=1, seconds=40)) == "1h0m40s"
+
+
 def test_credentials_in_a_url_are_removed_and_returned_as_a_basic_auth_header() -> None:
     assert split_login("http://m%40e:a@b@[::1]:3128/x?y") == ("http://[::1]:3128/x?y", "Basic bUBlOmFAYg==")
     assert split_login("https://:token@host") == ("https://host", "Basic OnRva2Vu")
