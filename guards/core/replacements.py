@@ -165,10 +165,10 @@ class ReplacementRecords:
     """
 
     replacements: tuple[Replacement, ...] = ()
-    machine_names_by_pool: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The names of the Machines last seen in each pool, limited to those that may have data on their disks.
+    roster_by_pool: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """An entry for each Machine last seen in a pool. `guards.core.gate.machines.roster` defines the entries.
 
-    If one of them later disappears, a record is created to track its replacement.
+    If a Machine that may have data on its disks later disappears, a record is created to track its replacement.
     """
     cluster_uid: str = ""
     """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""

@@ -39,7 +39,7 @@ def parse_replacement_records(rollout_permit: Object) -> ReplacementRecords:
     roster = get_dict(rollout_permit, "status", "roster")
     return ReplacementRecords(
         replacements=tuple(_parse_replacement(rollout_permit, name, get_dict(entries, name)) for name in entries),
-        machine_names_by_pool={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
+        roster_by_pool={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
         cluster_uid=get_str(rollout_permit, "status", "clusterUID"),
     )
 
@@ -121,7 +121,7 @@ def serialize_replacement_records(records: ReplacementRecords) -> Object:
     """
     return {
         "replacements": {record.name: _serialize(record) for record in records.replacements},
-        "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.machine_names_by_pool.items()},
+        "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster_by_pool.items()},
         "clusterUID": records.cluster_uid,
     }
 

@@ -261,7 +261,7 @@ def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> 
         "v1.35.0",
         {"prepare": "disk of w-1"},
     )
-    assert (gate.current_set_names, gate.records.machine_names_by_pool["workers/w"]) == (
+    assert (gate.current_set_names, gate.records.roster_by_pool["workers/w"]) == (
         {"w": "w-4efbc"},
         {"w-1", "w-2", "w-3"},
     )

@@ -26,7 +26,7 @@ def _compute_never_ready(poll: Poll) -> frozenset[str]:
     once_ready_names = {record.successor_name for record in records.replacements if record.successor_was_ready}
     # The roster is the stored list of the machines that may hold data. An entry is `NAME` or `NAME@STATE`.
     roster_names: set[str] = set()
-    for roster in records.machine_names_by_pool.values():
+    for roster in records.roster_by_pool.values():
         roster_names.update(entry.partition("@")[0] for entry in roster)
 
     names = set()

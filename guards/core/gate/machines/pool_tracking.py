@@ -30,7 +30,7 @@ def track_pool(poll: Poll, group: PoolMachines, stored: ReplacementRecords) -> I
     last_roster = _last_roster(group, stored)
 
     started = {name: record for name, record in stored_records.items() if record.removal_started_at}
-    is_new_pool = group.pool_key not in stored.machine_names_by_pool
+    is_new_pool = group.pool_key not in stored.roster_by_pool
     if is_new_pool and not started:
         started.update({record.name: record for record in infer_replacements(poll, group)})
 
@@ -50,10 +50,10 @@ def track_pool(poll: Poll, group: PoolMachines, stored: ReplacementRecords) -> I
 
 def _last_roster(group: PoolMachines, stored: ReplacementRecords) -> frozenset[str]:
     """Return the pool's stored roster, or its current one if no run has seen the pool before."""
-    if group.pool_key not in stored.machine_names_by_pool:
+    if group.pool_key not in stored.roster_by_pool:
         return group.roster_entries
     # A repair run does not track the workers that it knows to hold no data, but an earlier run may have listed them.
-    return stored.machine_names_by_pool[group.pool_key] - group.empty_worker_names
+    return stored.roster_by_pool[group.pool_key] - group.empty_worker_names
 
 
 def _match_started_records(

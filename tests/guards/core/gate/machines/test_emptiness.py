@@ -69,7 +69,7 @@ def test_successor_that_a_run_saw_ready_has_served(was_ready, expected):
 def test_worker_in_deletion_has_served_if_it_is_on_the_roster(entry, expected):
     poll = make_poll(w="old+unbooted+deleting old old", **OBSERVED)
     gate = poll.snapshot.gate
-    stored = replace(gate.records, machine_names_by_pool={"workers/w": frozenset({entry})})
+    stored = replace(gate.records, roster_by_pool={"workers/w": frozenset({entry})})
     assert never_ready_workers(with_gate(poll, replace(gate, records=stored))) == expected
 
 
