@@ -72,6 +72,29 @@ def test_rollout_starts_within_15_seconds_of_the_approval(queue):
     assert run.report.sentence.startswith("control-plane: all 3 machines")
 
 
+def test_approval_is_noticed_as_fast_if_the_workflow_is_changed_in_place(monkeypatch):
+    # `simulate` edits the nodes of a Workflow that the step has already read.
+    lab = Watched("w")
+    get = lab.get
+    workflow = {}
+
+    def get_same_workflow(kind, *arguments):
+        if kind != WORKFLOW:
+            return get(kind, *arguments)
+        workflow.update(get(kind, *arguments))
+        return workflow
+
+    def approve():
+        lab.last.approve()
+        workflow.update(get(WORKFLOW, "argo", lab.last.name))
+
+    monkeypatch.setattr(lab, "get", get_same_workflow)
+    lab.at(316, approve)
+    run = lab.run(**APPROVAL)
+    run.succeeded()
+    assert 316 <= run.waits[0][0] <= 332
+
+
 def test_run_approved_while_window_is_closed_suspends_again_for_the_window():
     lab = Watched("w")
     lab.at(300, lambda: lab.last.approve())
