@@ -11,6 +11,15 @@ from pydantic import TypeAdapter
 from guards.shared.stored import stored_key
 
 RELEASED_KEYS = json.loads(Path(__file__).with_name("stored_keys.json").read_text())
+WRITTEN_BY_FIELD_NAME = (
+    "guards.core.history.",
+    "guards.core.rollout.messages.",
+    "guards.core.verdict.Finding",
+    "guards.drill.",
+    "guards.shared.",
+    "guards.storage.",
+)
+"""The prefixes of the classes whose writers, such as `asdict`, ignore `stored_as`."""
 
 
 @pytest.mark.parametrize("class_name", RELEASED_KEYS)
@@ -27,3 +36,9 @@ def test_pydantic_uses_the_stored_keys(class_name, mode):
     definitions = TypeAdapter(list[stored_class]).json_schema(mode=mode)["$defs"]
 
     assert list(definitions[stored_class.__name__]["properties"]) == list(map(stored_key, fields(stored_class)))
+
+
+@pytest.mark.parametrize("class_name", [name for name in RELEASED_KEYS if name.startswith(WRITTEN_BY_FIELD_NAME)])
+def test_class_that_is_written_by_field_name_declares_no_other_key(class_name):
+    for field in fields(resolve_name(class_name)):
+        assert stored_key(field) == field.name
