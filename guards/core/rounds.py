@@ -58,7 +58,7 @@ class Round:
     hook_calls: Annotated[Mapping[Phase, str], stored_as("calls")] = field(default_factory=dict)
     """The hooks to run now for this machine, keyed by hook phase such as `beforeMachine`.
 
-    Each value is one string with the names and inputs of that phase's hooks (see `guards.shared.hooks.encode_call`).
+    Each value is one string with the names and inputs of that phase's hooks (see `encode_hook_inputs`).
     """
     update_marker: Annotated[str, stored_as("update")] = ""
     """The state of the machine's in-place updates (`update_marker`) when the latest hooks were called.

@@ -68,7 +68,7 @@ def open_git_range(
     """Yield the manifests after and before `revision_range`, and the files that differ.
 
     `A..B` compares B (by default HEAD) with the merge base of A and B. `A` alone compares the working tree with A.
-    `unrelated` adds to the setting of that name. Raises NoCommit, BadSettings or YamlLimitExceeded.
+    `unrelated` adds to the setting of that name. Raises CommitUnavailable, BadSettings or YamlLimitExceeded.
     """
     repository = Repository(folder)
     try:
