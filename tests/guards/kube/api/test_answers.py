@@ -21,7 +21,7 @@ def test_http_403_raises_forbidden_without_a_retry(client: Client, server: Fault
 def test_client_retries_once_with_fresh_credentials_after_http_401(client: Client, server: Faulty) -> None:
     server.script = [failure(401, "Unauthorized"), reply(200, page("a"))]
     assert names(client) == ["a"]
-    server.script = [failure(401, "Unauthorized")]
+    server.script = [failure(401, "Unauthorized"), failure(401, "Unauthorized"), reply(200, page("a"))]
     with pytest.raises(Forbidden, match="HTTP 401"):
         names(client)
     assert len(server.seen) == 4
