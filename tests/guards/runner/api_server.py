@@ -49,6 +49,7 @@ class ApiServer:
         metadata = {"name": name, "namespace": "argo" if kind == "Workflow" else "default", "uid": f"uid-{name}"}
         old = self.objects.get((kind, name), {"metadata": {"resourceVersion": "0"}})
         metadata["resourceVersion"] = str(int(old["metadata"]["resourceVersion"]) + 1)
+        metadata = deepcopy(fields.get("metadata", {})) | metadata
         self.objects[kind, name] = old | deepcopy(fields) | {"metadata": metadata}
         return deepcopy(self.objects[kind, name])
 
@@ -104,7 +105,7 @@ class ApiServer:
     def update(self, kind, _namespace, body):
         self._request(f"update {kind}")
         name = body["metadata"]["name"]
-        if body["metadata"] != self.objects[kind.name, name]["metadata"]:
+        if body["metadata"]["resourceVersion"] != self.objects[kind.name, name]["metadata"]["resourceVersion"]:
             raise Conflict(f"{kind} was modified")
         return self.put(kind.name, name, **body)
 

@@ -25,7 +25,7 @@ from guards.shared.preconditions import Probe
 from guards.shared.remedies import safe_remedy
 from tests.guards.runner.api_server import NAME, ApiServer
 from tests.support.core.builders import NOON, WORKERS, after
-from tests.support.gate.polls import OLD, cases, permit, sets
+from tests.support.gate.polls import OLD, cases, permit, record, sets
 from tests.support.hooks.polls import BEFORE, in_round, ran
 
 WRITE = "update RolloutPermit"
@@ -275,11 +275,13 @@ def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_en
 
 
 SUSPENDED = {"run_state": {"workflow": WorkflowState(is_suspended=True, holds_semaphore=True)}}
+REPLACING = {"w": "new new hostless", "records": [record("w", "w-3", successor_was_ready=False)]}
 SUSPENSIONS = {
     "idle": ({}, True, False),
     "could-stop": ({"cp": OLD, "cluster": HOLD}, True, True),
     "could-grant": ({"cp": OLD}, True, True),
     "deliberate-wait": ({"cp": OLD, "windows": "20:00 6h"}, True, True),
+    "could-grant-beside-a-replacement": (REPLACING | {"x": OLD, "maxConcurrentUnavailable": 2}, True, True),
     "outstanding-permit": ({"permits": [CP1]}, True, True),
     "not-suspended": ({"cp": OLD}, False, False),
     "resumed": (SUSPENDED, False, False),

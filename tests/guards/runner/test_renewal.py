@@ -111,6 +111,11 @@ def test_nothing_is_listed_again_before_a_renewal_is_due(step: Step) -> None:
     assert step.keeper.renewal.kinds_to_relist() == frozenset()
 
 
+def test_permit_is_renewed_once_30_s_of_its_lifetime_are_left(step: Step) -> None:
+    poll_at(step, 55)
+    assert expiries(step) == [after(55 + 85)]
+
+
 @pytest.mark.parametrize("state", ["old old old+rebooting", "old+leaving old old"], ids=["revoked", "spent"])
 def test_permit_that_cannot_be_used_asks_for_no_earlier_poll(step: Step, state: str) -> None:
     assert poll_at(step, 10, cp=state).max_poll_interval == RARELY.max_poll_interval

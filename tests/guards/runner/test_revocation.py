@@ -12,7 +12,8 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.lease.annotations import OUTCOME_KEY
-from guards.runner.revocation import revoke_all, revoke_with_retries, try_publish_attention
+from guards.kube.permits import write_gate
+from guards.runner.revocation import grants_permits, revoke_all, revoke_with_retries, try_publish_attention, try_revoke
 from tests.guards.runner.api_server import ATTENTION, NAME, ApiServer
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, permit
@@ -122,6 +123,52 @@ def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_a
     assert [each.name for each in api.gate.records.replacements if each.removal_started_at] == names
     assert api.gate.message == "waiting"
     assert "get attention" not in api.requests
+
+
+@pytest.mark.parametrize(
+    ("enforce", "workflow_uid", "expected"), [(True, "uid-run", True), (True, "", False), (False, "uid-run", False)]
+)
+def test_only_a_workflow_in_enforce_mode_grants_permits(enforce, workflow_uid, expected):
+    parameters = ApiServer(enforce=enforce, workflowUid=workflow_uid).parameters
+    assert grants_permits(parameters) is expected
+
+
+ATTEMPTS = {
+    "no-error": ([], True),
+    "two-conflicts": ([Conflict("modified")] * 2, True),
+    "three-conflicts": ([Conflict("modified")] * 3, False),
+    "outage": ([Unreachable("down")], False),
+}
+
+
+@pytest.mark.parametrize(("errors", "is_revoked"), **cases(ATTEMPTS))
+def test_step_that_cannot_monitor_revokes_and_retries_only_conflicts(errors, is_revoked):
+    api = with_a_permit()
+    api.errors[WRITE] = list(errors)
+    assert try_revoke(api, api, api.parameters) is is_revoked
+    assert api.gate.permits[0].revoked_at == (NOON if is_revoked else None)
+    assert api.waits == []
+
+
+def test_step_without_a_permit_writes_nothing_unless_it_is_interrupted():
+    api = with_a_permit(**NOTHING_OPEN)
+    assert try_revoke(api, api, api.parameters)
+    assert WRITE not in api.requests
+
+
+def test_interrupted_step_makes_its_grant_in_flight_fail():
+    api = ApiServer(cp=OLD)
+    grant_in_flight = replace(api.gate, permits=(permit("cp-1"),))
+    assert try_revoke(api, api, api.parameters, interrupted=True)
+    with pytest.raises(Conflict):
+        write_gate(api, grant_in_flight)
+
+
+def test_interrupted_step_leaves_the_permits_of_the_lease_holder_alone():
+    api = with_a_permit("argo/other")
+    api.put("Lease", NAME, spec={"holderIdentity": OTHER})
+    assert try_revoke(api, api, api.parameters, interrupted=True)
+    assert WRITE not in api.requests
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])

@@ -64,6 +64,13 @@ def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
     assert accounting.usable_permits(poll) == (CP1, recent, by_hand.as_permit)
 
 
+@pytest.mark.parametrize(("age", "is_usable"), [(20, False), (5, True)])
+def test_override_is_spent_only_by_an_in_place_update_that_follows_it(age, is_usable):
+    by_hand = override("Machine", "cp-1", created_at=after(-age))
+    poll = make_poll(cp="old+updated old old", overrides=[by_hand])  # updated 10 s ago
+    assert bool(accounting.usable_permits(poll)) is is_usable
+
+
 OPEN = {
     "closed": ({}, []),
     "cluster": ({"overrides": [override("Cluster", "homelab")]}, ["cp", "w"]),
