@@ -5,8 +5,8 @@ in use again.
 
 The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
-installation that has started since. The risk of data loss is checked before the request is recorded, and again before
-it is sent.
+installation that has started since. The data, etcd's quorum and Sidero are checked before the request is recorded, and
+again before it is sent.
 
 A failed check raises `PermitWithheld`, which ends only the current attempt.
 """
@@ -121,32 +121,32 @@ class HostRebooter:
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: TalosInstallation) -> Poll:
         """Check, record and send one reboot, in the order that the module's docstring explains.
 
-        A failure after the request is recorded has one of two effects. If a risk of data loss has appeared or the run
-        has lost its authority, the poll keeps the host as it was, without the request. From the last read of the Server
-        on, the request counts in `host.reboot_count` even if it was never sent.
+        A failure after the request is recorded has one of two effects. Before the last read of the Server, the poll
+        keeps the host as it was, without the request. From that read on, the request counts in `host.reboot_count`
+        even if it was never sent.
         """
-        if host.scope is Scope.CONTROL_PLANE:
-            peer_answers = talos.ask(reboots.etcd_peers(poll, host))
-            _withhold_if(reboots.etcd_needs_host_reason(peer_answers))
+        _require_quorum_without(host, poll, talos)
 
         with closing(talos.connect_to(installation)) as channel:
             began_at = self.clock.now()
-            _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))
+            self._require_network_boot(poll, host)
             self._require_authority(poll)
             self._require_released(host)
             recorded_host = self._record_request(poll, host, installation)
 
             # Everything is read again, because connecting and the Lease's write may have taken long.
-            storage_read_at = self.clock.now()
+            slow_reads_began_at = self.clock.now()
             unrecorded_host = self.with_storage_risks(poll, host)
-            # Exclude the storage read from `MAX_SNAPSHOT_AGE`. It can be slow, and has a time limit of its own.
-            storage_read_time = self.clock.now() - storage_read_at
+            _require_quorum_without(host, poll, talos)  # after the storage, whose read can take much longer
+            # Exclude these two reads from `MAX_SNAPSHOT_AGE`. Each has a time limit of its own.
+            slow_read_time = self.clock.now() - slow_reads_began_at
+            self._require_network_boot(poll, host)
             fresh_poll = replace(poll, snapshot=self.read_snapshot())
             if blocked_reason := _data_risk_reason(fresh_poll, unrecorded_host):
                 return self._note_blocked(poll, unrecorded_host, blocked_reason)  # this host has no recorded request
             self._require_authority(poll)
 
-            updated_host, log_text = self._send_request(channel, recorded_host, began_at + storage_read_time)
+            updated_host, log_text = self._send_request(channel, recorded_host, began_at + slow_read_time)
         self.journal.log_line(self.clock.now(), Finding("freed-host", log_text))
         return with_host(poll, updated_host)
 
@@ -173,6 +173,9 @@ class HostRebooter:
         cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
         cluster_facts = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
         _withhold_if(reboots.cluster_stopped_reason(cluster_facts))
+
+    def _require_network_boot(self, poll: Poll, host: FreedHost) -> None:
+        _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))
 
     def _require_released(self, host: FreedHost) -> None:
         servers = read_servers(self.cluster, [host.server_name])
@@ -201,6 +204,12 @@ class HostRebooter:
         if not self.session.store(lease_state):
             raise PermitWithheld("the request could not be recorded in the Lease")
         return recorded_host
+
+
+def _require_quorum_without(host: FreedHost, poll: Poll, talos: TalosHosts) -> None:
+    if host.scope is Scope.CONTROL_PLANE:
+        peer_answers = talos.ask(reboots.etcd_peers(poll, host))
+        _withhold_if(reboots.etcd_needs_host_reason(peer_answers))
 
 
 def _data_risk_reason(poll: Poll, host: FreedHost) -> str:

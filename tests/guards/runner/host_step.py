@@ -2,7 +2,7 @@
 
 from copy import deepcopy
 
-from guards.core.evidence import Credential, TalosAnswers
+from guards.core.evidence import Credential, EtcdMemberInfo, EtcdView, TalosAnswers
 from guards.core.freed import FreedHost
 from guards.core.poll import Poll
 from guards.kube.access import Kind, pluralize_kind
@@ -31,6 +31,8 @@ class HostStep(ApiServer):
         self.roles = ("os:operator",)
         self.answer = ANSWER
         self.storage_risks = ()
+        self.etcd_peers = []
+        """Which of etcd's members 1 to 3 answer."""
         self.reboots = []
         self.lines = []
 
@@ -94,8 +96,10 @@ class HostStep(ApiServer):
         return {server: [self.answer] for server in addresses}
 
     def ask(self, _targets):
-        """No member of etcd answers."""
-        return TalosAnswers(self.now(), {}, {})
+        self._request("ask etcd")
+        members = tuple(EtcdMemberInfo(number, "", False, ()) for number in (1, 2, 3))
+        views = {str(number): EtcdView(number, 1, False, (), (), members) for number in self.etcd_peers}
+        return TalosAnswers(self.now(), {}, views)
 
     def connect_to(self, _expected):
         self._request("connect")

@@ -62,11 +62,11 @@ LATE_OBSTACLES = {
     "paused": (lambda step: step.put("Cluster", "homelab", spec={"paused": True}), "paused"),
     "stopped": (lambda step: step.put("Workflow", "run", spec={"shutdown": "Stop"}), "Stop"),
     "silent peer": (lambda step: step.facts.update(silent="w-1"), "node-w-1"),
+    "no Sidero": (lambda step: step.put("EndpointSlice", "sidero-http"), "Sidero's controller"),
 }
 OBSTACLES = LATE_OBSTACLES | {
     "no client": (lambda step: setattr(step.rebooter, "prober", None), "no Talos client"),
     "wrong role": (lambda step: setattr(step, "roles", ("os:reader",)), "os:operator"),
-    "no Sidero": (lambda step: step.put("EndpointSlice", "sidero-http"), "Sidero's controller"),
     "no record": (lambda step: step.errors.update({"update Lease": [Unreachable("reset")]}), "recorded"),
 }
 
@@ -85,6 +85,36 @@ def test_obstacle_during_the_record_still_stops_the_request(step, obstruct, caus
     step.during["update Lease"] = lambda: obstruct(step)
     assert cause in step.try_reboot(host()).reboot_blocked_reason
     assert step.reboots == []
+
+
+@pytest.mark.parametrize(("obstruct", "cause"), **cases(LATE_OBSTACLES))
+def test_obstacle_during_the_storage_read_still_stops_the_request(step, obstruct, cause) -> None:
+    step.facts["storage"] = ROOK
+    step.during["read storage"] = lambda: obstruct(step)
+    assert cause in step.try_reboot(host()).reboot_blocked_reason
+    assert step.reboots == []
+
+
+@pytest.mark.parametrize("request_name", ["connect", "update Lease", "read storage"])
+def test_etcd_member_that_fails_meanwhile_withholds_the_reboot_until_it_is_back(step, request_name) -> None:
+    step.facts["storage"] = ROOK
+    step.etcd_peers = [1, 2]
+    step.during[request_name] = step.etcd_peers.pop
+    freed = step.try_reboot(host(scope=CP))
+    assert "only 1 healthy" in freed.reboot_blocked_reason
+    assert (freed.reboot_count, step.reboots) == (0, [])
+
+    step.etcd_peers.append(2)
+    assert step.try_reboot(freed).reboot_count == 1
+    assert step.reboots == [RebootMode.FORCE]
+
+
+def test_slow_answer_from_etcd_does_not_withhold_the_reboot(step) -> None:
+    step.etcd_peers = [1, 2]
+    step.during["update Lease"] = lambda: step.during.update({"ask etcd": lambda: step.wait(11)})
+    step.try_reboot(host(scope=CP))
+    assert step.now() == after(11)
+    assert step.reboots == [RebootMode.FORCE]
 
 
 def test_run_that_has_lost_the_lease_names_the_new_holder(step) -> None:
