@@ -112,7 +112,8 @@ ORDER: dict[str, tuple[Snapshot, Decision]] = {
         snapshot(*OLD_CP, pools=SURGING, cluster=replace(CLUSTER, control_plane_initialized=False)), Decision.BOOTSTRAPPING),
     "deleting-before-bootstrapping": (
         snapshot(*OLD_CP, cluster=replace(CLUSTER, deleting=True, control_plane_initialized=False)), Decision.REFUSED),
-    "converged-before-refusals": (snapshot(pools=SURGING), Decision.CONVERGED),
+    "converged-with-a-surging-pool": (snapshot(pools=SURGING), Decision.CONVERGED),
+    "converged-before-refusals": (snapshot(cluster=replace(CLUSTER, hold_annotation="true")), Decision.CONVERGED),
     "handover-to-the-last-machine": (
         snapshot(deleting("cp-2", outdated_reasons=()), down("cp-4", created_at=after(-60)), machine("cp-3")), Decision.ROLL),
     "starting-for-too-long": (snapshot(starting("w-4", after(-3600)), machine("w-2"), machine("w-3")), Decision.UNHEALTHY),
