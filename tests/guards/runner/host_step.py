@@ -1,7 +1,5 @@
 """The in-memory API server with Server s-0, whose host answers through the Talos API."""
 
-from copy import deepcopy
-
 from guards.core.evidence import Credential, EtcdMemberInfo, EtcdView, TalosAnswers
 from guards.core.freed import FreedHost
 from guards.core.poll import Poll
@@ -67,14 +65,6 @@ class HostStep(ApiServer):
             self.during.pop(request)()
 
     # The management cluster
-
-    def update(self, kind, namespace, body):
-        """Also store the annotations, in which the Lease keeps the run's state."""
-        key = (kind.name, body["metadata"]["name"])
-        metadata = self.objects[key]["metadata"] | {"resourceVersion": body["metadata"]["resourceVersion"]}
-        super().update(kind, namespace, body | {"metadata": metadata})
-        self.objects[key]["metadata"]["annotations"] = body["metadata"].get("annotations", {})
-        return deepcopy(self.objects[key])
 
     def served_version(self, _kind):
         return "v1beta2"

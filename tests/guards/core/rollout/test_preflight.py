@@ -13,6 +13,7 @@ from guards.core.rollout.preflight import check_step_start, preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
+from guards.shared.naming import HOLD_ANNOTATION
 from tests.support.core.builders import (
     CLUSTER,
     CP,
@@ -113,7 +114,8 @@ ORDER: dict[str, tuple[Snapshot, Decision]] = {
     "deleting-before-bootstrapping": (
         snapshot(*OLD_CP, cluster=replace(CLUSTER, deleting=True, control_plane_initialized=False)), Decision.REFUSED),
     "converged-with-a-surging-pool": (snapshot(pools=SURGING), Decision.CONVERGED),
-    "converged-before-refusals": (snapshot(cluster=replace(CLUSTER, hold_annotation="true")), Decision.CONVERGED),
+    "converged-before-refusals": (
+        snapshot(cluster=replace(CLUSTER, rollout_annotations={HOLD_ANNOTATION: "true"})), Decision.CONVERGED),
     "handover-to-the-last-machine": (
         snapshot(deleting("cp-2", outdated_reasons=()), down("cp-4", created_at=after(-60)), machine("cp-3")), Decision.ROLL),
     "starting-for-too-long": (snapshot(starting("w-4", after(-3600)), machine("w-2"), machine("w-3")), Decision.UNHEALTHY),

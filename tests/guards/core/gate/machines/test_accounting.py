@@ -56,7 +56,7 @@ def test_permit_becomes_unusable_once_its_machine_or_machine_set_is_changed_or_r
     assert (found and found.name) == pool
 
 
-def test_revoked_permit_still_counts_against_the_budget_for_40_seconds():
+def test_revoked_permit_still_counts_against_the_budget_for_80_seconds():
     recent, expired, spent = permit("cp-2", revoked=79), permit("cp-3", revoked=80), permit("cp-9")
     by_hand = override("MachineSet", "w-old", generation=1, min_replicas=2)
     poll = make_poll(w=OLD, permits=[CP1, recent, expired, spent], overrides=[by_hand])
