@@ -67,6 +67,7 @@ class _LoadedValues:
     """
 
     by_field: dict[str, object] | None = field(default=None, compare=False)
+    path: Path | None = field(default=None, compare=False)
 
 
 class Site(SiteKeys):
@@ -332,7 +333,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 
     loaded_values = dict(site)
     loaded_values["parameters"] = dict(site.parameters)  # a copy, because a program can change this dict in place
-    site._as_loaded = _LoadedValues(loaded_values)
+    site._as_loaded = _LoadedValues(loaded_values, path.absolute())
     site._patch_sources = patch_sources
     site._hook_files = HookFiles(path.absolute().parent)
     return site
@@ -351,6 +352,11 @@ def as_site(site: Site | str | os.PathLike[str]) -> Site:
 def is_changed_by_program(site: Site) -> bool:
     """Return whether a program has built or changed the config, so that no config file describes it."""
     return dict(site) != site._as_loaded.by_field
+
+
+def config_file_of(site: Site) -> Path | None:
+    """Return the file that describes this config, or None if a program has built or changed it."""
+    return None if is_changed_by_program(site) else site._as_loaded.path
 
 
 def as_exportable_site(site: Site | str | os.PathLike[str]) -> Site:

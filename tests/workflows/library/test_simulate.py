@@ -8,7 +8,7 @@ import yaml
 from typer.testing import CliRunner
 
 import guards
-from workflows import Fault, RunError, evaluate_check, simulate
+from workflows import Fault, RunError, Site, evaluate_check, export, simulate
 from workflows.cli import app
 
 pytestmark = pytest.mark.thorough
@@ -190,6 +190,44 @@ def test_result_that_may_mislead_comes_with_a_warning(site, keys, arguments, war
     with pytest.warns(UserWarning, match=warning) as caught:
         simulate(site(**keys), **(ONE | arguments))
     assert caught[0].filename == __file__
+
+
+NEW_IMAGE = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.1"}}
+
+
+def read_files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@pytest.mark.parametrize(
+    ("keys", "warning"),
+    [(NEW_IMAGE, "export fails: .* pins .* at 0.2.0"), ({"secrets": ["a.sops.yaml"]}, "yours and lacks:\ngenerators")],
+)
+def test_conflict_with_the_overlay_causes_a_warning_and_no_write(site, tmp_path, keys, warning):
+    export(site(), tmp_path)
+    config = site(**keys)
+    files_before = read_files(tmp_path)
+    with pytest.warns(UserWarning, match=warning):
+        assert simulate(config, changed=[])
+    assert read_files(tmp_path) == files_before
+
+
+def test_outdated_overlay_without_the_optional_drill_causes_no_warning(site, tmp_path, recwarn):
+    export(site(), tmp_path)
+    path = tmp_path / "overlay/management/argo-workflows/kustomization.yaml"
+    kustomization = yaml.safe_load(path.read_text())
+    kustomization["resources"].remove("capi-rollout-drill-workflowtemplate.yaml")
+    path.write_text(yaml.safe_dump(kustomization))
+    simulate(site(soak="10m"), changed=[])
+    assert not recwarn.list
+
+
+def test_variant_of_the_config_is_not_compared_with_the_overlay(site, tmp_path, recwarn):
+    second_file = site(**NEW_IMAGE).rename(tmp_path / "variant.yaml")
+    export(site(), tmp_path)
+    simulate(second_file, changed=[])
+    simulate(Site.load(site()).model_copy(update={"enforce": False}), changed=[])
+    assert not recwarn.list
 
 
 def test_routine_notes_of_export_are_no_warnings(site, recwarn):

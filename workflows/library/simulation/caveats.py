@@ -17,6 +17,7 @@ from guards.simulator.simulation import Simulation
 from workflows.library.simulation.faults import FaultInjector
 from workflows.rehearse.rehearsal import Line
 from workflows.site import Cluster, Site, SiteError
+from workflows.site.model import config_file_of
 
 
 def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
@@ -50,21 +51,45 @@ def collect_export_warnings(site: Site) -> list[str]:
 
     An error becomes a warning too, because a test may pass a function for a hook whose file it does not have.
     """
-    from workflows.exporter import export  # imported late, because it loads Hera, which is slow
-    from workflows.exporter.gate_notes import crd_install_note
-
-    # A test often changes the config, so a comparison with the user's overlay would report those changes.
+    if root := _find_export_root(site):
+        return _check_export(site, root)
     with TemporaryDirectory() as empty_folder:
-        try:
-            exported = export(site, empty_folder, check=True)
-        except SiteError as error:
-            return [f"export fails: {error}"]
+        return _check_export(site, Path(empty_folder))
 
+
+def _find_export_root(site: Site) -> Path | None:
+    """Return the folder that has this config's overlay, or None if the config is a variant.
+
+    Tests often vary the config, in Python or in a second file beside rollout.yaml. A comparison with the user's overlay
+    would report those deliberate changes.
+    """
+    path = config_file_of(site)
+    if path is None:
+        return None
+    default_path = path.with_name("rollout.yaml")
+    if path != default_path and default_path.exists():
+        return None
+    return path.parent
+
+
+def _check_export(site: Site, root: Path) -> list[str]:
+    """Return the error or the warnings of an export to `root`, without writing anything."""
+    # Imported late, because they load Hera, which is slow.
+    from workflows.exporter import HandWritten, OtherImage, Unreadable, export
+    from workflows.exporter.gate_notes import crd_install_note
+    from workflows.exporter.hand_written import kustomization_notes, read_kustomizations
+
+    try:
+        exported = export(site, root, check=True)
+    except (SiteError, HandWritten, OtherImage, Unreadable) as error:
+        return [f"export fails: {error}"]
+
+    required_edits = [todo.text().rstrip() for todo in exported.todos]
+    routine_advice = {crd_install_note(root), *kustomization_notes(site, read_kustomizations(site, root))}
     messages = []
-    for note in (*exported.notes, *exported.placeholder.splitlines()):
-        is_install_reminder = note == crd_install_note(Path(empty_folder))
+    for note in (*required_edits, *exported.notes, *exported.placeholder.splitlines()):
         is_skipped_check = note.startswith("not checked:")
-        if not is_install_reminder and not is_skipped_check:
+        if note not in routine_advice and not is_skipped_check:
             messages.append(f"export warns: {note.removeprefix('warning: ')}")
     return messages
 
