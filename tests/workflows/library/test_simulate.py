@@ -230,6 +230,34 @@ def test_variant_of_the_config_is_not_compared_with_the_overlay(site, tmp_path, 
     assert not recwarn.list
 
 
+SHORT_DEADLINE = {"argo": {"deadline": "2h"}}
+LARGE_POOL = {"workers": [{"name": "web", "replicas": 40}]}
+LARGE_CONTROL_PLANE = {"controlPlane": {"name": "cp", "replicas": 5}}
+ROOK = {"storage": [{"kind": "rook", "disks": "wiped"}], "argo": {"deadline": "100h"}}
+
+
+@pytest.mark.parametrize(
+    ("cluster", "keys", "pool", "warning"),
+    [
+        (LARGE_POOL, SHORT_DEADLINE, "web", "about 20h .* set argo.deadline to 30h"),
+        (LARGE_POOL, SHORT_DEADLINE | {"enforce": False}, "web", "about 20h .* unsupervised"),
+        (LARGE_CONTROL_PLANE, SHORT_DEADLINE, "cp", "about 2h30m"),
+        ({"workers": [{"name": "web", "replicas": 150}]}, ROOK, "web", "has room .* of the 150 machines"),
+    ],
+)
+def test_limits_are_judged_by_the_configured_replicas(site, cluster, keys, pool, warning):
+    size = 3 if pool == "cp" else 1
+    with pytest.warns(UserWarning, match=warning):
+        assert simulate(site(cluster, **keys), pools={pool: size}, changed=[pool])
+
+
+@pytest.mark.parametrize(("exempt", "changed"), [([], ["db"]), (["web"], ["db", "web"])])
+def test_pool_that_the_run_does_not_roll_counts_against_no_limit(site, recwarn, exempt, changed):
+    config = site(LARGE_POOL | {"exempt": {"machineDeployments": exempt}}, **SHORT_DEADLINE)
+    assert simulate(config, pools={"web": 1, "db": 1}, changed=changed)
+    assert not recwarn.list
+
+
 def test_routine_notes_of_export_are_no_warnings(site, recwarn):
     simulate(site(preconditions={"waive": ["local-volume/shop/cache"]}), changed=[])
     assert not recwarn.list

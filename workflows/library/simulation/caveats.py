@@ -6,15 +6,23 @@ could mislead, such as a test that passes only because its fault never happened.
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from guards.core.history import FindingReported
+from guards.core.poll import Poll
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
+from guards.core.run_state import RunState
+from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.shared.check_specs import decode_checks
 from guards.shared.preconditions import parse_probes
 from guards.simulator.simulation import Simulation
 from workflows.library.simulation.faults import FaultInjector
+from workflows.library.simulation.pools import select_changed_pools
+from workflows.rehearse.blueprint import Blueprint
+from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.rehearsal import Line
 from workflows.site import Cluster, Site, SiteError
 from workflows.site.model import config_file_of
@@ -102,6 +110,18 @@ def limit_warnings(log: list[Line]) -> Iterator[str]:
     for line in log:
         if isinstance(line.event, FindingReported) and line.event.rule == "run-limit":
             yield f"a real run may not finish: {line.text.strip()}"
+
+
+def full_size_warnings(blueprint: Blueprint, changed_names: list[str] | None, parameters: Parameters) -> list[str]:
+    """Return the warnings about limits that a run's first poll would give, without simulating the rollout."""
+    world = start_upgrade(blueprint, select_changed_pools(blueprint, parameters.scope, changed_names), parameters)
+    snapshot = Observer(world, world, parameters).poll()
+    poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
+    findings = [
+        *deadline_warnings(poll, parameters.deadline, time_used=timedelta(0)),
+        *workflow_size_warnings(poll, replaced_count=0),
+    ]
+    return [f"a real run may not finish with the configured replicas: {finding}" for finding in findings]
 
 
 def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:

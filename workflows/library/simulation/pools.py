@@ -44,6 +44,21 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
     return blueprint.with_run_parameters(parameters), pools_of_assumed_size
 
 
+def build_full_size_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> Blueprint:
+    """Return the cluster of `build_blueprint`, but with no pool smaller than the config file says."""
+    configured_sizes: dict[str, int | None] = {}
+    if control_plane := cluster.control_plane:
+        configured_sizes = dict.fromkeys((CONTROL_PLANE, control_plane.name), control_plane.replicas)
+    configured_sizes |= worker_sizes(cluster)
+
+    full_sizes = dict(requested)
+    for name, size in requested.items():
+        if configured_size := configured_sizes.get(name):
+            full_sizes[name] = max(size or 0, configured_size)
+    blueprint, _ = build_blueprint(site, cluster, full_sizes)
+    return blueprint
+
+
 def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[str, int]) -> dict[str, int | None]:
     """Return the size of each pool: the one in `requested`, else the one in the config file, else None.
 

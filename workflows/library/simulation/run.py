@@ -35,7 +35,7 @@ from workflows.library.simulation.arguments import (
 )
 from workflows.library.simulation.faults import Fault, FaultInjector
 from workflows.library.simulation.hooks import HookKey, SimulatedHooks
-from workflows.library.simulation.pools import build_blueprint, select_changed_pools
+from workflows.library.simulation.pools import build_blueprint, build_full_size_blueprint, select_changed_pools
 from workflows.library.simulation.recorder import MomentRecorder
 from workflows.library.simulation.results import SimulatedRun
 from workflows.rehearse.own import start_upgrade
@@ -129,6 +129,11 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         result = workflow.run()
         warning_texts += _collect_warnings(workflow, result, environment, target.parameters)
         run = _finish_simulation(workflow, result, environment, recorder, not_simulated)
+
+        # A cluster that the test has shrunk may stay within limits that the real one exceeds.
+        full_size_blueprint = build_full_size_blueprint(site, cluster_entry, pools or {})
+        if run.succeeded and full_size_blueprint != blueprint:
+            warning_texts += caveats.full_size_warnings(full_size_blueprint, changed_names, simulated_parameters)
     for message in dict.fromkeys(warning_texts):
         warnings.warn(message, stacklevel=2)
     return run
