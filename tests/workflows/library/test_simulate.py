@@ -258,6 +258,16 @@ def test_pool_that_the_run_does_not_roll_counts_against_no_limit(site, recwarn, 
     assert not recwarn.list
 
 
+def test_only_a_fault_without_effect_is_said_to_have_never_happened(site):
+    faults = [Fault.never_boots("web-1"), Fault.power_off("web-2", at="10m")]
+    with pytest.warns(UserWarning, match="power_off web-2 never happened") as caught:
+        run = simulate(site({"exempt": {"machineDeployments": ["web"]}}), faults=faults, **TWO)
+    assert len(caught) == 1
+    assert run.duration == timedelta(0), "an exempt pool rolls out after the run has ended"
+    assert run.moments[-1].down == ("web-1",)
+    assert "fault never_boots web-1" not in run.not_simulated
+
+
 def test_routine_notes_of_export_are_no_warnings(site, recwarn):
     simulate(site(preconditions={"waive": ["local-volume/shop/cache"]}), changed=[])
     assert not recwarn.list

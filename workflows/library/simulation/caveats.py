@@ -124,11 +124,14 @@ def full_size_warnings(blueprint: Blueprint, changed_names: list[str] | None, pa
     return [f"a real run may not finish with the configured replicas: {finding}" for finding in findings]
 
 
-def fault_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:
-    """Warn about a fault that had no effect, or less effect than it has on a real cluster."""
+def unused_fault_warnings(faults: FaultInjector) -> Iterator[str]:
+    """Warn about a fault that had no effect. Call it last, because a successor can fail to boot after the run."""
     for fault in faults.describe_unused_faults():
         yield f"{fault} never happened. Next: check its machine, `at` and `after`, and `changed`"
 
+
+def power_off_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:
+    """Warn if a power loss had less effect than it may have on a real cluster."""
     if not parameters.enforce:
         return
     # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.

@@ -74,6 +74,7 @@ class FaultInjector:
         self._failing_until: dict[Check, float] = {}
         """The simulated second at which each check that has failed passes again."""
         self._unused_faults: list[Fault] = []
+        self._has_run_ended = False
         self._machines_at_first_power_off: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
         self.workloads = SimulatedWorkloads(world)
@@ -103,9 +104,9 @@ class FaultInjector:
     def cancel_unused_faults(self) -> None:
         """Cancel the faults that have not happened by the end of the run.
 
-        `never_boots` stays armed: in watch mode Cluster API goes on after the run, and the successor must still fail.
+        `never_boots` stays armed: without the gate, Cluster API goes on after the run, and the successor must fail.
         """
-        self._unused_faults = [fault for fault in self._unused_faults if fault._kind == "never_boots"]
+        self._has_run_ended = True
 
     def _validate(self, fault: Fault) -> None:
         if not isinstance(fault, Fault):
@@ -143,7 +144,7 @@ class FaultInjector:
 
     def _inject(self, fault: Fault) -> None:
         """Apply the fault to the simulation now, unless it has been cancelled."""
-        if fault not in self._unused_faults:
+        if self._has_run_ended and fault._kind != "never_boots":
             return
         self._unused_faults.remove(fault)
 

@@ -129,6 +129,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         result = workflow.run()
         warning_texts += _collect_warnings(workflow, result, environment, target.parameters)
         run = _finish_simulation(workflow, result, environment, recorder, not_simulated)
+        warning_texts += caveats.unused_fault_warnings(injector)
 
         # A cluster that the test has shrunk may stay within limits that the real one exceeds.
         full_size_blueprint = build_full_size_blueprint(site, cluster_entry, pools or {})
@@ -196,7 +197,7 @@ def _collect_warnings(
     """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
     succeeded = result.exit == Exit.DONE
     warning_texts = list(environment.hooks.warnings(succeeded=succeeded))
-    warning_texts += caveats.fault_warnings(environment.faults, configured_parameters)
+    warning_texts += caveats.power_off_warnings(environment.faults, configured_parameters)
     if succeeded:
         warning_texts += caveats.limit_warnings(workflow.log_lines)
         warning_texts += caveats.dead_host_warnings(environment.world)
@@ -216,7 +217,6 @@ def _finish_simulation(
     has no exit code, and its exit handler does not run.
     """
     duration = environment.world.now() - recorder.moments[0].at
-    unused_faults = environment.faults.describe_unused_faults()
 
     outcome: Literal["succeeded", "failed", "held"] = "held"
     exit_code = None
@@ -227,6 +227,7 @@ def _finish_simulation(
         workflow.run_exit_handler()
         recorder.advance_until_stable()
     recorder.record()
+    unused_faults = environment.faults.describe_unused_faults()
     return SimulatedRun(
         outcome=outcome,
         exit_code=exit_code,
