@@ -26,6 +26,7 @@ def run_tests(names: dict) -> None:
         test()
 
 
+@pytest.mark.filterwarnings("error::UserWarning")  # as the page recommends, and also for a placeholder image
 def test_tests_of_the_page_pass_with_its_config(tmp_path, monkeypatch):
     page, names = (ROOT / "docs/testing.md").read_text(), {}
     (tmp_path / "rollout.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.DOTALL)[1])
