@@ -6,12 +6,12 @@ nothing while etcd is unhealthy, the operator must delete the Machine.
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.core.explain.manual_delete import manual_delete_remedy
 from guards.core.explain.unused import passed_over_members
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
@@ -22,7 +22,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Risk, multi_command_remedy
 
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
@@ -124,9 +123,7 @@ def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     if not machine.has_delete_annotation or not marking_commands:  # the remedy needs at least one command
         marking_commands.append(commands.mark_for_deletion(poll, machine.name))
 
-    remedy = multi_command_remedy(f"if {machine.name} does not recover, make it go first", marking_commands)
-    if machine.node_name:  # the mark leads to its wipe, and it may have the last copy of some data
-        remedy = replace(remedy, loss=Risk.DATA)
+    remedy = marking_remedy(poll, [machine], f"if {machine.name} does not recover, make it go first", marking_commands)
     text = "is unavailable, but the controller may remove a healthy machine first"
     return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(remedy,))
 

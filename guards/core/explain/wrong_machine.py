@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from guards.core.explain.retries import uses_back_off
 from guards.core.gate import commands
+from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
@@ -46,7 +47,8 @@ def _wrong_order_remedy(poll: Poll, machine: Machine, provider_choice: Machine, 
     if provider_choice.has_delete_annotation:
         command = commands.unmark_for_deletion(poll, provider_choice.name)
         return safe_remedy(f"unmark {provider_choice.name}", command)
-    return safe_remedy(f"make {machine.name} go first", commands.mark_for_deletion(poll, machine.name))
+    mark = commands.mark_for_deletion(poll, machine.name)
+    return marking_remedy(poll, [machine], f"make {machine.name} go first", [mark])
 
 
 def failure_domain_remedies(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Remedy]:
@@ -60,7 +62,7 @@ def failure_domain_remedies(poll: Poll, pool: Pool, machine: Machine) -> Iterato
     picks_by_domain = uses_back_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
     if picks_by_domain and not is_gate_open(poll.snapshot, pool):
         text = f"if the provider prefers another failure domain, make {machine.name} go first"
-        yield safe_remedy(text, commands.mark_for_deletion(poll, machine.name))
+        yield marking_remedy(poll, [machine], text, [commands.mark_for_deletion(poll, machine.name)])
 
 
 def ignored_mark_remedies(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Remedy]:

@@ -14,6 +14,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.probes.prober import Prober
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
+from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.storage.copies import StorageReport
 from tests.guards.probes.test_disruption_budgets import budget
@@ -144,6 +145,7 @@ def test_a_tie_names_the_annotation_that_ends_it(put):
     put("w-2")
     (wait,) = held(probed(w="old+broken old+broken old"))
     assert "annotate machines.cluster.x-k8s.io w-1 cluster.x-k8s.io/delete-machine=true" in wait.remedies[1].command
+    assert wait.remedies[1].loss is Risk.DATA
 
 
 def aged(days: int, states: str = OLD, *, order: str = "Oldest", apart: int = 30, at: int = 0) -> Poll:

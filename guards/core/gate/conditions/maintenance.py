@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, removal_candidates
 from guards.core.gate.machines.retried import is_named_retry
@@ -21,7 +22,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, names_with_verb
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import multi_command_remedy
 
 MAX_REMEDIES = 3
 """How many machines of one finding get a command, which keeps a message within Argo's limit."""
@@ -123,5 +123,5 @@ def _with_reorder_remedy(poll: Poll, finding: Finding, removal: Removal, blocker
         commands.unmark_for_deletion(poll, blocker.name) for blocker in blockers if blocker.has_delete_annotation
     ]
     text = f"{finding.text}, and the controller could remove {join_machine_names(blockers)} instead"
-    reorder = multi_command_remedy(f"make {removal} go first", annotate_commands)
+    reorder = marking_remedy(poll, removal.machines, f"make {removal} go first", annotate_commands)
     return replace(finding, text=text, remedies=(*finding.remedies, reorder))

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_loss import exclude_in_place_updates, find_wipe_blockers
+from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import Removal, removal_candidates
@@ -22,7 +23,6 @@ from guards.shared.remedies import (
     Risk,
     Step,
     inspection_remedy,
-    multi_command_remedy,
     new_run_remedy,
     safe_remedy,
 )
@@ -61,7 +61,7 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, 
     if outcome.machine_name and outcome.machine_name not in expected:
         text += f"; the controller could pick {outcome.machine_name} instead"
         mark_commands = [commands.mark_for_deletion(poll, name) for name in expected]
-        remedies.append(multi_command_remedy(f"make {removal} go first", mark_commands))
+        remedies.append(marking_remedy(poll, removal.machines, f"make {removal} go first", mark_commands))
     remedies.append(_rerun_remedy(poll, outcome))
 
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]

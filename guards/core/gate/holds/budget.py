@@ -15,6 +15,7 @@ A machine is *stable* once it has been available for long enough to be relied on
 from collections.abc import Collection, Iterator
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
@@ -30,7 +31,7 @@ from guards.core.poll import Poll, is_available, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import Remedy, multi_command_remedy, new_run_remedy
+from guards.shared.remedies import Remedy, new_run_remedy
 
 
 def budget_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -156,4 +157,4 @@ def _go_first_remedy(poll: Poll, down_machine: Machine, removal: Removal) -> Rem
     for machine in removal.machines:
         if machine.has_delete_annotation and is_stable(machine, poll):
             steps.append(commands.unmark_for_deletion(poll, machine.name))
-    return multi_command_remedy(f"make {down_machine.name} go first", steps)
+    return marking_remedy(poll, [down_machine], f"make {down_machine.name} go first", steps)

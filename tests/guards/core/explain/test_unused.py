@@ -11,6 +11,7 @@ from guards.core.explain.retries import expected_back_off
 from guards.core.explain.unused import controller_may_retry
 from guards.core.explain.unused_causes import unused_permit_findings
 from guards.kube.capi.control_planes import registry
+from guards.shared.remedies import Risk
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, override, permit, pool_of
 
@@ -94,6 +95,7 @@ def test_run_suggests_the_delete_machine_annotation_to_steer_the_provider_to_the
 ):
     (found,) = unused_permit_findings(make_poll(**state))
     assert found.rule == rule
+    assert found.remedies[-1].loss is (Risk.DATA if change == "=true" else Risk.NOTHING)
     assert found.text_with_remedies.endswith(
         f"annotate machines.cluster.x-k8s.io {machine} cluster.x-k8s.io/delete-machine{change}"
     )

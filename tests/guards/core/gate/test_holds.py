@@ -14,6 +14,7 @@ from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Ready
 from guards.core.observations import PinnedPool
+from guards.shared.remedies import Risk
 from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (
@@ -308,6 +309,7 @@ def test_scale_down_that_would_keep_a_worker_that_is_down_is_held_until_that_wor
     hold = next(find_holds(PermitRequest(poll, pool, removal)))
     assert (hold.rule, hold.text) == ("delete-machine", "it would go instead of w-4, which is down")
     assert [each.commands for each in hold.remedies] == [commands]
+    assert hold.remedies[0].loss is Risk.DATA
 
 
 VACANT = {"w": "new new", "records": [record("w")]}

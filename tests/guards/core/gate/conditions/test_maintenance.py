@@ -6,6 +6,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
+from guards.shared.remedies import Risk
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 
 MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"has_paused_condition": True}
@@ -80,6 +81,7 @@ def test_marked_rival_can_be_outranked(workers, command, name):
     (hold,) = holds_of(poll)
     assert "could remove w-3" in hold.text
     assert hold.remedies[-1].commands == (command(poll, name),)
+    assert hold.remedies[-1].loss is Risk.DATA
 
 
 @pytest.mark.parametrize(("named", "rules"), [("w-1", ["maintenance"]), ("", [])])
