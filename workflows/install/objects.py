@@ -1,6 +1,6 @@
 """The orchestrator's objects on the management cluster: which ones a config file has, and which of them exist."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 import yaml
@@ -47,15 +47,22 @@ def list_exported(site: Site) -> list[ObjectReference]:
     return references
 
 
-def list_by_label(client: Client, kind: Kind, namespace: str, labels: str) -> list[ObjectReference]:
-    """Return the objects that match a label selector. There are none if the kind is not served."""
+def list_by_label(
+    client: Client, kind: Kind, namespace: str, labels: str, annotations: Mapping[str, str] | None = None
+) -> list[ObjectReference]:
+    """Return the objects that match a label selector and `annotations`. There are none if the kind is not served."""
     try:
         # The core group has no name, so its API version is just "v1".
         api_version = f"{kind.group}/{client.served_version(kind)}".removeprefix("/")
         metadata_of_matches = client.list(kind, namespace, labels, lambda resource: resource["metadata"])
     except NotServed:
         return []
-    return [_build_reference(api_version, kind.name, metadata) for metadata in metadata_of_matches]
+
+    references = []
+    for metadata in metadata_of_matches:
+        if not annotations or annotations.items() <= metadata.get("annotations", {}).items():
+            references.append(_build_reference(api_version, kind.name, metadata))
+    return references
 
 
 def _build_reference(api_version: str, kind: str, metadata: Object) -> ObjectReference:

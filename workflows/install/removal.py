@@ -182,8 +182,10 @@ def _list_runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[
     namespace = site.argo.namespace
     target = gates.cluster_target(site, cluster)
     workflows = objects.list_by_label(client, WORKFLOW, namespace, run_label_selector(target.parameters))
-    for key, value in drill_metadata(cluster.name, cluster.namespace)["labels"].items():
-        workflows += objects.list_by_label(client, WORKFLOW, namespace, f"{key}={value}")
+    # A drill's label has only the cluster's name. Its title annotation has the namespace too.
+    drill = drill_metadata(cluster.name, cluster.namespace)
+    for key, value in drill["labels"].items():
+        workflows += objects.list_by_label(client, WORKFLOW, namespace, f"{key}={value}", drill["annotations"])
     return workflows
 
 

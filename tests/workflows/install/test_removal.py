@@ -1,4 +1,4 @@
-"""`uninstall` stops the backstop first, and then looks for runs again."""
+"""`uninstall` stops the backstop first, looks for runs again, and deletes only its own clusters' Workflows."""
 
 from unittest.mock import create_autospec
 
@@ -6,6 +6,7 @@ import pytest
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict
+from guards.shared.workflow_metadata import drill_metadata
 from tests.workflows.manifests.test_control_planes import site
 from workflows.install import removal
 from workflows.terminal.problem import CommandError
@@ -30,3 +31,20 @@ def test_run_that_the_last_pass_has_started_ends_uninstall():
         removal._stop_backstop(client, site())
     deleted = [call.args[2] for call in client.delete.call_args_list]
     assert deleted == ["capi-rollout-backstop", "capi-rollout-backstop", "capi-rollout-backstop-run", "pass"]
+
+
+def test_drill_of_a_namesake_in_another_namespace_is_kept():
+    config = site()
+    cluster = config.clusters[0]
+    drills = [
+        {"metadata": {"name": "ours", **drill_metadata(cluster.name, cluster.namespace)}},
+        {"metadata": {"name": "theirs", **drill_metadata(cluster.name, "elsewhere")}},
+        {"metadata": {"name": "untitled"}},
+    ]
+
+    def list_workflows(_kind, _namespace, labels, read):
+        return [read(drill) for drill in drills] if labels == f"capi-rollout/drill={cluster.name}" else []
+
+    client = create_autospec(Client, instance=True)
+    client.list.side_effect = list_workflows
+    assert [drill.name for drill in removal._list_runs_and_drills(client, config, cluster)] == ["ours"]
