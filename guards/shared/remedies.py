@@ -149,14 +149,24 @@ def sort_by_risk(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     Remedies of equal risk keep their order, except that a rerun comes after the fixes. A remedy that finishes a
     revert moves to the top, unless any remedy in the list stops further removals, which is more urgent.
     """
-    unique = dict.fromkeys(remedies)
-    ordered = sorted(unique, key=_risk_sort_key)
+    ordered = sorted(_without_duplicates(remedies), key=_risk_sort_key)
     if any(remedy.purpose is Purpose.BRAKE for remedy in ordered):
         return tuple(ordered)
 
     revert_remedies = [remedy for remedy in ordered if remedy.finishes_a_revert]
     other_remedies = [remedy for remedy in ordered if not remedy.finishes_a_revert]
     return tuple(revert_remedies + other_remedies)
+
+
+def _without_duplicates(remedies: Iterable[Remedy]) -> Iterable[Remedy]:
+    distinct: dict[object, Remedy] = {}
+    for remedy in remedies:
+        # Several rules may offer to delete the same control-plane machine, each in its own words.
+        if remedy.loss is Risk.QUORUM and remedy.commands:
+            distinct.setdefault((remedy.purpose, remedy.commands), remedy)
+        else:
+            distinct.setdefault(remedy, remedy)
+    return distinct.values()
 
 
 def _risk_sort_key(remedy: Remedy) -> tuple[int, bool]:

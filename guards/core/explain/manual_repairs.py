@@ -6,6 +6,7 @@ nothing while etcd is unhealthy, the operator must delete the Machine.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.explain.manual_delete import manual_delete_remedy
 from guards.core.explain.unused import passed_over_members
@@ -43,7 +44,7 @@ def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
         yield from _pool_repair_findings(poll, pool_plan)
     # These control-plane machines had a permit, which their provider did not use.
     for machine in passed_over_members(poll):
-        condition = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
+        condition = f"if a retry does not remove {machine.name} and its data exists elsewhere{_last_copy_note(poll)}"
         yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
 
 
@@ -64,8 +65,11 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan) -> Iterator[Findi
 
         if _stops_the_provider(pool, machine):
             cause = "is down and etcd is not healthy" if machine.node_name else "has not joined"
-            condition = f"if {machine.name} does not recover"
-            yield _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
+            condition = f"if {machine.name} does not recover and its data exists elsewhere"
+            finding = _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
+            if machine in passed_over_members(poll):  # the finding about its unused permit offers the delete
+                finding = replace(finding, remedies=())
+            yield finding
         elif not _already_goes_first(poll, pool_plan, machine):
             yield _advise_marking(poll, pool, machine)
 

@@ -9,11 +9,12 @@ from guards.core.explain.other_runs import stop_run_step
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.repair_attempts import RepairAttempt
 from guards.core.explain.repair_offers import attempt_as_remedy
+from guards.core.verdict import Finding
 from guards.shared.check_specs import encode_checks
 from guards.shared.remedies import Risk
-from guards.shared.sentences import format_with_remedies
+from guards.shared.sentences import format_findings, format_with_remedies
 from tests.support.core.builders import after
-from tests.support.gate.polls import STATES, cases, machine_of, make_poll, pool_of, record
+from tests.support.gate.polls import STATES, cases, machine_of, make_poll, permit, pool_of, record
 from tests.support.rollouts.checked import CHECK
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
@@ -107,3 +108,16 @@ def test_marking_a_failed_machine_is_not_called_harmless():
     (remedy,) = finding.remedies
     assert [step.command for step in remedy.steps] == [UNMARK, MARK]
     assert remedy.loss is Risk.DATA
+
+
+@pytest.mark.parametrize("members", ["old+broken old old", "old+broken old+broken old", "new+broken new new new"])
+@pytest.mark.parametrize("permits", [[], [permit("cp-1", granted_at=after(-200))]])
+def test_manual_delete_is_offered_once_and_keeps_its_condition_about_data(members, permits):
+    poll = make_poll(cp=members, cp_pool={"etcd_healthy": False}, permits=permits)
+    details = list(find_blocked_repairs(poll))
+    message = format_findings([Finding("", "no progress", remedies=suggest_remedies(poll)), *details])
+    log = " ".join(finding.text_with_remedies for finding in details)
+    for output in (message, log):
+        assert output.count("delete machines.cluster.x-k8s.io cp-1") == 1
+        assert output.count("delete machines.cluster.x-k8s.io") == members.count("broken")
+        assert output.count("its data exists elsewhere, check") == members.count("broken")
