@@ -19,7 +19,7 @@ from workflows.verify.rules.secret_values import (
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode
 
-PLAINTEXT_MESSAGE = "unencrypted in git, must be encrypted and rotated"
+PLAINTEXT_MESSAGE = "unencrypted in git; encrypt it, and rotate any credential in it"
 
 
 def check_generator(
