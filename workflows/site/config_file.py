@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
+from workflows.yamls.input_files import InputLimitExceeded, ReadFile, parse
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml
 
@@ -17,10 +17,10 @@ def format_errors(path: Path, errors: list[str]) -> str:
     return "\n  ".join([f"{path}: {len(errors)} {noun}", *errors])
 
 
-def read_document(path: Path) -> YamlNode:
+def read_document(path: Path, read_file: ReadFile) -> YamlNode:
     """Return the file's only YAML document, in which each value knows its line. Raises SiteError."""
     try:
-        documents = parse(read_text(path), str(path))
+        documents = parse(read_file(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise SiteError(f"{path}: cannot be read ({reason})") from error

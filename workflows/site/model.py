@@ -46,6 +46,7 @@ from workflows.site.shorthand import expand_shorthands
 from workflows.site.storage_expansion import require_disjoint_storage
 from workflows.site.storage_hooks import storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
+from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.mistakes import format_validation_errors
 
 
@@ -305,7 +306,7 @@ def schema() -> str:
     return json.dumps(draft | SiteFile.model_json_schema(), indent=2) + "\n"
 
 
-def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
+def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: ReadFile = read_text) -> Site:
     """Read and validate a config file; see `Site.load`. `for_export` also rejects a check that can never pass."""
     path = Path(path)
     if "\n" in str(path):
@@ -313,7 +314,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
 
     errors: list[str] = []
     patch_sources = PatchSources()
-    root = expand_shorthands(read_document(path), path.parent, errors, patch_sources)
+    root = expand_shorthands(read_document(path, read_file), path.parent, errors, patch_sources, read_file)
     context = EXPORT_CONTEXT if for_export else None
     try:
         site = SiteFile.model_validate(root.to_python(), context=context)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from guards.judge.talos.patches import find_patch_faults
 from workflows.site.patch_source import PatchSource, read_patch
-from workflows.yamls.input_files import InputLimitExceeded
+from workflows.yamls.input_files import InputLimitExceeded, ReadFile
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml
 
@@ -12,8 +12,9 @@ from workflows.yamls.reading import InvalidYaml
 class PatchReader:
     """A reader that parses and validates each patch once, however many pools share it."""
 
-    def __init__(self, folder: Path, mistakes: list[str]) -> None:
+    def __init__(self, folder: Path, mistakes: list[str], read_file: ReadFile) -> None:
         self._folder = folder
+        self._read_file = read_file
         self._mistakes = mistakes
         # The key is the identity of the patch's node, and the Talos version for which the patch was validated.
         self._cache: dict[tuple[int, str], PatchSource] = {}
@@ -29,7 +30,7 @@ class PatchReader:
         """Read a patch and report its mistakes. An unreadable patch is returned as an empty one."""
         source = PatchSource("", entry.place, ())
         try:
-            source = read_patch(entry, self._folder)
+            source = read_patch(entry, self._folder, self._read_file)
         except InvalidYaml as error:
             self._report(error.place, f"the patch is not YAML: {error}")
         except InputLimitExceeded as error:

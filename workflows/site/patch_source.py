@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from workflows.yamls import plain as yamls
-from workflows.yamls.input_files import BOM, parse, read_text
+from workflows.yamls.input_files import BOM, ReadFile, parse
 from workflows.yamls.located import SourceLocation, YamlNode
 
 KEEP_BOM_KEY = "keepBom"
@@ -40,7 +40,7 @@ class PatchSources:
     """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""
 
 
-def read_patch(entry: YamlNode, folder: Path) -> PatchSource:
+def read_patch(entry: YamlNode, folder: Path, read_file: ReadFile) -> PatchSource:
     """Read one `strategicPatches` entry.
 
     Raises InvalidYaml or InputLimitExceeded, and for a file also OSError or UnicodeDecodeError.
@@ -50,7 +50,7 @@ def read_patch(entry: YamlNode, folder: Path) -> PatchSource:
     is_file_reference = keys.keys() - {KEEP_BOM_KEY} == {"file"} and isinstance(keep_bom, bool)
     if is_file_reference:
         path = folder / entry.text("file")
-        content = read_text(path)
+        content = read_file(path)
         text = (BOM if keep_bom else "") + content.removeprefix(BOM)
         dropped_bom = content.startswith(BOM) and not keep_bom
         return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped_bom)

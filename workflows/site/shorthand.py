@@ -12,6 +12,7 @@ from pathlib import Path
 
 from workflows.site.patch_reader import PatchReader
 from workflows.site.patch_source import PatchSource, PatchSources
+from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.located import YamlNode
 
 _EVERY_ITEM = "*"
@@ -21,14 +22,18 @@ PATCHES_KEY = "strategicPatches"
 
 
 def expand_shorthands(
-    root: YamlNode, folder: Path, mistakes: list[str], sources: PatchSources | None = None
+    root: YamlNode,
+    folder: Path,
+    mistakes: list[str],
+    sources: PatchSources | None = None,
+    read_file: ReadFile = read_text,
 ) -> YamlNode:
     """Return the config file's YAML with its `defaults` applied to every pool, and every Talos patch converted to text.
 
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
     their original form are added to `sources`.
     """
-    reader = PatchReader(folder, mistakes)
+    reader = PatchReader(folder, mistakes, read_file)
     expander = _Expander(root.entries("defaults"), reader, sources or PatchSources())
     root = _apply_at(root, ("defaults",), expander.expand_defaults)
     return _apply_at(root, ("clusters", _EVERY_ITEM), expander.expand_cluster)

@@ -2,6 +2,7 @@
 
 import codecs
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 from guards.shared.files import MIB as MIB
@@ -14,6 +15,9 @@ MAX_BYTES = 4 * MIB
 MAX_VALUES = 500_000
 MAX_LEVELS = 64
 BOM = "\N{ZERO WIDTH NO-BREAK SPACE}"
+
+ReadFile = Callable[[Path], str]
+"""A function like `read_text`, which may read from a commit instead of the disk."""
 
 
 class InputLimitExceeded(Exception):

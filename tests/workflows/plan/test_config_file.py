@@ -66,3 +66,23 @@ def test_range_that_removes_or_installs_the_gate_says_so(folder: Path) -> None:
     assert removed.unread == ("the gate of homelab",)
     installed = planned(committed(folder), "rollout.yaml", "enforce: false", "enforce: true", exported=True)
     assert (installed.unread, [each.rule for each in installed.insights]) == ((), ["gate"])
+
+
+BREAKING_EDITS = {
+    "imgae: unknown key": ("rollout.yaml", "\nimage:", "\nimgae:"),
+    "not YAML": ("rollout.yaml", "enforce: true", "enforce: [true"),
+    "0 documents": ("rollout.yaml", CONFIG, ""),
+    "the patch is empty": ("patches/pages.yaml", FILES["patches/pages.yaml"], ""),
+}
+
+
+@pytest.mark.parametrize("cause", BREAKING_EDITS)
+def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
+    plan = planned(folder, *BREAKING_EDITS[cause])
+    assert plan.unread == (f"{folder}/rollout.yaml",)
+    assert [file.status for file in plan.files] == ["unread"]
+    assert cause in plan.insights[0].what
+
+    # A range of commits is judged by its own files, whatever is on the disk.
+    written(committed(folder), FILES)
+    assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].what

@@ -1,6 +1,6 @@
 """Account for a change of `rollout.yaml` and of the files that it names, which counts only once it is exported.
 
-The config file is read as plain YAML, because the loader cannot read from a commit.
+The config file is compared as plain YAML, because its earlier version need not load.
 
 Somebody may raise a version in the config file and forget to run `export`. That commit replaces no machine, but the
 next export does, perhaps in an unrelated pull request. So each changed setting is compared with its exported manifest.
@@ -8,6 +8,7 @@ next export does, perhaps in an unrelated pull request. So each changed setting 
 
 import os
 from collections.abc import Iterator
+from dataclasses import replace
 
 from workflows.plan.accounting.fields import has_same_content, walk_leaves
 from workflows.plan.accounting.model import Doubt, FileClassification, FileStatus, GitRange
@@ -15,8 +16,9 @@ from workflows.plan.accounting.pool_settings import (
     find_unexported_setting,
     resolve_path,
 )
-from workflows.verify.findings import VerifyFinding, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, make_warning
 from workflows.verify.generated import CONFIG_FILE, export_command, is_generated
+from workflows.verify.rules.config_file import find_load_problems
 from workflows.verify.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode
 
@@ -35,7 +37,21 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
     changed_inputs = git_range.filter_changed_paths([path, *_referenced_files(config), *_referenced_files(old_config)])
     if not changed_inputs:
         return
-    # A config file that does not parse gets no status here, so the caller reports it as unread.
+
+    if load_problems := find_load_problems(git_range.after, path):
+        for file in changed_inputs:
+            yield FileClassification(file, FileStatus.UNREAD, "an input of `export`")
+        for problem in load_problems:
+            yield Doubt(
+                subject_name=path,
+                location=problem.place,
+                message=problem.description,
+                changed_files=changed_inputs,
+                is_always_reported=True,
+                finding=replace(problem, severity=Severity.WARNING),
+            )
+        return
+    # If either version cannot be parsed, the file gets no status here, so the caller reports it as unread.
     if any(path in tree.document_cache.findings_by_path for tree in git_range.trees):
         return
 

@@ -1,8 +1,10 @@
 """Report a config file that does not load. Loading reads its patch files, but does not import its hooks."""
 
+import errno
 import os
 import re
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from workflows.site.config_file import SiteError, read_document
@@ -20,23 +22,37 @@ _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
 
 
 def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
-    """Load each config file as `export` does. That reads the disk, so `tree` must be the working tree."""
     for path in tree.paths:
-        if not _is_config(tree, path):
-            continue
-        try:
-            # Check the patch files first. Given a path such as ../../secret, the loader would read a file outside
-            # the repository and quote it in its error.
-            config = read_document(Path(path))
-            if problems := list(_check_patch_files(tree, config)):
-                yield from problems
-            else:
-                as_exportable_site(load(path, for_export=True))
-        except SiteError as error:
-            reasons = "; ".join(line.strip() for line in str(error).splitlines())
-            command = f"${{EDITOR:-vi}} {shell.quote_path(path)}"
-            first_line = SourceLocation(path, 1)
-            yield make_error("malformed", "config file", first_line, f"does not load: {reasons}", next=command)
+        if _is_config(tree, path):
+            yield from find_load_problems(tree, path)
+
+
+def find_load_problems(tree: Tree, path: str) -> list[VerifyFinding]:
+    """Load a config file as `export` does, but from the tree, which may be a commit."""
+    if not tree.document_cache.file_reader.exists(path):
+        return []
+    read_file = partial(_read_file, tree)
+    try:
+        config = read_document(Path(path), read_file)
+        if problems := list(_check_patch_files(tree, config)):
+            return problems
+        as_exportable_site(load(path, for_export=True, read_file=read_file))
+    except UnreadableFile:
+        return []  # the document cache reports it, and `export` may still be able to read it
+    except SiteError as error:
+        reasons = "; ".join(line.strip() for line in str(error).splitlines())
+        command = f"${{EDITOR:-vi}} {shell.quote_path(path)}"
+        return [
+            make_error("malformed", "config file", SourceLocation(path, 1), f"does not load: {reasons}", next=command)
+        ]
+    return []
+
+
+def _read_file(tree: Tree, path: Path) -> str:
+    text = tree.document_cache.file_reader.read_text(str(path))
+    if text is None:
+        raise FileNotFoundError(errno.ENOENT, "not a file of this tree")
+    return text
 
 
 def _is_config(tree: Tree, path: str) -> bool:
