@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  capi-rollout verify overlay/                 a folder of manifests
+  capi-rollout verify .                        the manifests and rollout.yaml
   capi-rollout verify . --since origin/main    a branch, as one change
   capi-rollout verify . --exclude samples      skip a folder
   capi-rollout verify a.yaml b.yaml            report only on these files

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import committed, said, texts, written
+from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
 CONFIG = """\
 image: {tag: "1"}
@@ -50,3 +51,18 @@ def test_patch_outside_the_repository_is_not_read(tmp_path: Path) -> None:
     assert said(tree) == {("malformed", "error")}
     (tree / "patch.txt").symlink_to("../outside.txt")
     assert said(written(tree, {"rollout.yaml": WITH_PATCH})) == {("unread", "warning")}
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "is_config"),
+    [
+        ("rollout.yaml", "", True),
+        ("rollout.yaml", "# nothing\n", True),
+        ("rollout.yaml", "argo: {namespace: argo}\n", True),
+        ("rollout.yaml", "{apiVersion: argoproj.io/v1alpha1, kind: Rollout, metadata: {name: web}}", False),
+        ("web/rollout.yaml", "", False),
+    ],
+)
+def test_emptied_config_is_known_by_the_export_beside_it(path: str, text: str, is_config: bool, tmp_path: Path) -> None:
+    written(tmp_path, {path: text, str(TEMPLATE_PATH): GENERATED_HEADER})
+    assert said(tmp_path) == ({("malformed", "error")} if is_config else set())

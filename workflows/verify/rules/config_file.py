@@ -13,8 +13,9 @@ from workflows.site.shorthand import PATCHES_KEY
 from workflows.verify import shell
 from workflows.verify.files import UnreadableFile
 from workflows.verify.findings import VerifyFinding, make_error, make_warning
-from workflows.verify.generated import CONFIG_FILE
+from workflows.verify.generated import CONFIG_FILE, is_generated
 from workflows.verify.tree import Tree
+from workflows.yamls.header import TEMPLATE_PATH
 from workflows.yamls.located import SourceLocation, YamlNode
 
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
@@ -58,12 +59,19 @@ def _read_file(tree: Tree, path: Path) -> str:
 def _is_config(tree: Tree, path: str) -> bool:
     """Return whether the file is this tool's config file, since other tools use the name `rollout.yaml` too.
 
-    The raw text is searched, because the file may not be valid YAML.
+    The raw text is searched, because the file may not be valid YAML. An emptied file is known only by its export.
     """
     if os.path.basename(path) != CONFIG_FILE:
         return False
     text = tree.document_cache.read_text(path) or ""
-    return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
+    if _MANIFEST_KEY.search(text) or tree.document_cache.read_objects(path):
+        return False
+    return bool(_CONFIG_KEY.search(text)) or _has_export_beside(tree, path)
+
+
+def _has_export_beside(tree: Tree, config_path: str) -> bool:
+    template_path = Path(config_path).parent / TEMPLATE_PATH
+    return is_generated(tree.document_cache, str(template_path))
 
 
 def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
