@@ -60,4 +60,4 @@ def load(path: Path) -> Blueprint:
         return Blueprint.model_validate(documents[0].to_python())
     except ValidationError as error:
         mistakes = format_validation_errors(documents[0], Blueprint, error, PATTERN_DESCRIPTIONS)
-        raise BadSnapshot("\n  ".join(mistakes)) from error
+        raise BadSnapshot("\n  ".join(map(str, mistakes))) from error

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
 from workflows.yamls.located import YamlNode
+from workflows.yamls.mistakes import Mistake
 
 _CORE_GROUP = ""
 _NAMESPACED_RESOURCES = {
@@ -90,14 +91,14 @@ class _Mistake(NamedTuple):
     fix: str
 
 
-def find_lost_negations(node: YamlNode) -> Iterator[str]:
+def find_lost_negations(node: YamlNode) -> Iterator[Mistake]:
     """Yield an error for each unquoted CEL expression or label selector that starts with `!`.
 
     YAML reads the `!` as a tag and drops it, which can turn a check into its opposite.
     """
     for key, child in node.entries().items():
         if child.tag and key in ("expression", "selector"):
-            yield f"{child.place.path}:{child.place.line}: {key}: YAML drops the leading {child.tag!r}; quote the {key}"
+            yield Mistake(child.place, f"{key}: YAML drops the leading {child.tag!r}; quote the {key}")
     for child in (*node.entries().values(), *node.items()):
         yield from find_lost_negations(child)
 

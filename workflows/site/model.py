@@ -29,7 +29,7 @@ from workflows.site.checks import EXPORT_CONTEXT
 from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters
 from workflows.site.clusters import Cluster
 from workflows.site.config_file import SiteError as SiteError
-from workflows.site.config_file import format_errors, read_document
+from workflows.site.config_file import format_errors, located_error, read_document
 from workflows.site.enforce_only import validate_enforce_only_keys
 from workflows.site.forms import PATTERN_DESCRIPTIONS, require_unique
 from workflows.site.hook_code import HookFiles, as_hook
@@ -47,7 +47,7 @@ from workflows.site.storage_expansion import require_disjoint_storage
 from workflows.site.storage_hooks import storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
 from workflows.yamls.input_files import ReadFile, read_text
-from workflows.yamls.mistakes import format_validation_errors
+from workflows.yamls.mistakes import Mistake, format_validation_errors
 
 
 class HeraTemplate(Protocol):
@@ -312,7 +312,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
     if "\n" in str(path):
         raise SiteError("seen text with line breaks, expected the path of a config file")
 
-    errors: list[str] = []
+    errors: list[Mistake] = []
     patch_sources = PatchSources()
     root = expand_shorthands(read_document(path, read_file), path.parent, errors, patch_sources, read_file)
     context = EXPORT_CONTEXT if for_export else None
@@ -324,8 +324,9 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
         errors += format_validation_errors(root, SiteFile, error, PATTERN_DESCRIPTIONS, parent_keys)
 
     negation_errors = list(find_lost_negations(root))
-    if errors:
-        raise SiteError(format_errors(path, negation_errors + errors))
+    if errors or (for_export and negation_errors):
+        mistakes = negation_errors + errors
+        raise located_error(format_errors(path, mistakes), *(mistake.place for mistake in mistakes))
 
     # YAML drops an unquoted leading `!`, which inverts a check. That blocks only the export, so that commands such as
     # `status` keep working.

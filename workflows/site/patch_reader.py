@@ -1,4 +1,4 @@
-"""Read the Talos patches of the config file, and collect their mistakes as `FILE:LINE: text`."""
+"""Read the Talos patches of the config file, and collect their mistakes."""
 
 from pathlib import Path
 
@@ -6,13 +6,14 @@ from guards.judge.talos.patches import find_patch_faults
 from workflows.site.patch_source import PatchSource, read_patch
 from workflows.yamls.input_files import InputLimitExceeded, ReadFile
 from workflows.yamls.located import SourceLocation, YamlNode
+from workflows.yamls.mistakes import Mistake
 from workflows.yamls.reading import InvalidYaml
 
 
 class PatchReader:
     """A reader that parses and validates each patch once, however many pools share it."""
 
-    def __init__(self, folder: Path, mistakes: list[str], read_file: ReadFile) -> None:
+    def __init__(self, folder: Path, mistakes: list[Mistake], read_file: ReadFile) -> None:
         self._folder = folder
         self._read_file = read_file
         self._mistakes = mistakes
@@ -48,6 +49,6 @@ class PatchReader:
         return source
 
     def _report(self, place: SourceLocation, text: str) -> None:
-        line = f"{place.path}:{place.line}: {text}"
-        if line not in self._mistakes:
-            self._mistakes.append(line)
+        mistake = Mistake(place, text)
+        if mistake not in self._mistakes:
+            self._mistakes.append(mistake)

@@ -14,6 +14,7 @@ from workflows.site.patch_reader import PatchReader
 from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.located import YamlNode
+from workflows.yamls.mistakes import Mistake
 
 _EVERY_ITEM = "*"
 """In a path, stands for every item of a list."""
@@ -24,7 +25,7 @@ PATCHES_KEY = "strategicPatches"
 def expand_shorthands(
     root: YamlNode,
     folder: Path,
-    mistakes: list[str],
+    mistakes: list[Mistake],
     sources: PatchSources | None = None,
     read_file: ReadFile = read_text,
 ) -> YamlNode:

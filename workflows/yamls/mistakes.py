@@ -1,8 +1,8 @@
 """Turn pydantic validation errors into readable messages with the line, key, and actual and expected value."""
 
 from collections.abc import Mapping, Sequence
-from operator import itemgetter
-from typing import Any
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 from pydantic import BaseModel, ValidationError
 
@@ -23,19 +23,29 @@ EXPECTED_BY_ERROR_TYPE = {
 """A description of the expected value, by pydantic error type."""
 
 
+class Mistake(NamedTuple):
+    """An error at a line of an input file."""
+
+    place: SourceLocation
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.place.path}:{self.place.line}: {self.text}"
+
+
 def format_validation_errors(
     root: YamlNode,
     model: type[BaseModel],
     error: ValidationError,
     pattern_descriptions: Mapping[str, str],
     parent_keys: Mapping[str, str] | None = None,
-) -> list[str]:
+) -> list[Mistake]:
     """Return the errors in file order, like `site.yaml:7: clusters[0].name: seen 'Home', expected …`.
 
     A value that is used in several places is reported once, at its definition. `pattern_descriptions` says in words
     what each regex accepts. `parent_keys` maps a key that users often put one level too high to its correct parent.
     """
-    messages: list[tuple[SourceLocation, str]] = []
+    mistakes: list[Mistake] = []
     reported = set()
     # Shortest paths first, so that the outermost use of a repeated value is the one that is reported.
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
@@ -45,10 +55,9 @@ def format_validation_errors(
         identity = (node.place, last_key, description)
         if identity not in reported:
             reported.add(identity)
-            messages.append((node.place, f"{path}: {description}"))
+            mistakes.append(Mistake(node.place, f"{path}: {description}"))
 
-    messages.sort(key=itemgetter(0))
-    return [f"{place.path}:{place.line}: {message}" for place, message in messages]
+    return sorted(mistakes, key=attrgetter("place"))
 
 
 def _describe_problem(

@@ -81,7 +81,8 @@ def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
     plan = planned(folder, *BREAKING_EDITS[cause])
     assert plan.unread == (f"{folder}/rollout.yaml",)
     assert [file.status for file in plan.files] == ["unread"]
-    assert cause in plan.insights[0].what
+    (insight,) = plan.insights
+    assert cause in insight.what
 
     # A range of commits is judged by its own files, whatever is on the disk.
     written(committed(folder), FILES)

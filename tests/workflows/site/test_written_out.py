@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from workflows.site.shorthand import expand_shorthands
+from workflows.yamls.mistakes import Mistake
 from workflows.yamls.reading import parse_documents
 
 TIME = {"machine": {"time": {"disabled": True}}}
@@ -16,8 +17,8 @@ INSTALL = {"machine": {"install": {"disk": "/dev/sda"}}}
 def read(text: str, folder: Path) -> tuple[Any, list[str]]:
     """Expand the config text. Return it as data with patches as strings, and the patch errors."""
     (root,) = parse_documents(text, "f")
-    mistakes: list[str] = []
-    return expand_shorthands(root, folder, mistakes).to_python(), mistakes
+    mistakes: list[Mistake] = []
+    return expand_shorthands(root, folder, mistakes).to_python(), list(map(str, mistakes))
 
 
 def patches(pool: Any) -> list[Any]:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.verify.trees import committed, said, texts, written
+from tests.support.verify.trees import committed, report, said, texts, written
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
 CONFIG = """\
@@ -22,10 +22,9 @@ WITH_PATCH = CONFIG + "defaults: {strategicPatches: [{file: patch.txt}]}\n"
     [
         (CONFIG + "protcet: true\n", "rollout.yaml:6: protcet"),
         (CONFIG.replace("clusters:", "cluster:"), "rollout.yaml:3: cluster"),
-        (CONFIG + "enforce: false\n", "rollout.yaml:6"),
         (WITH_PATCH, "patch.txt"),
     ],
-    ids=["unknown-key", "no-clusters", "not-yaml", "missing-patch"],
+    ids=["unknown-key", "no-clusters", "missing-patch"],
 )
 def test_config_file_that_does_not_load_is_an_error(config: str, culprit: str, tmp_path: Path) -> None:
     assert ("malformed", "error") in said(written(tmp_path, {"rollout.yaml": config}))
@@ -66,3 +65,21 @@ def test_patch_outside_the_repository_is_not_read(tmp_path: Path) -> None:
 def test_emptied_config_is_known_by_the_export_beside_it(path: str, text: str, is_config: bool, tmp_path: Path) -> None:
     written(tmp_path, {path: text, str(TEMPLATE_PATH): GENERATED_HEADER})
     assert said(tmp_path) == ({("malformed", "error")} if is_config else set())
+
+
+@pytest.mark.parametrize(
+    ("last_line", "rule", "file", "line"),
+    [
+        ("protcet: true", "malformed", "rollout.yaml", 6),
+        ("enforce: false", "not-yaml", "rollout.yaml", 6),
+        ("protect: ${A}: b", "not-yaml", "rollout.yaml", 6),
+        ("defaults: {strategicPatches: [{file: patch.txt}]}", "malformed", "patch.txt", 2),
+    ],
+)
+def test_load_error_is_reported_once_at_its_line(
+    last_line: str, rule: str, file: str, line: int, tmp_path: Path
+) -> None:
+    written(tmp_path, {"rollout.yaml": f"{CONFIG}{last_line}\n", "patch.txt": "machine: {}\nmachine: {}\n"})
+    (finding,) = report(tmp_path).findings
+    assert (finding.rule, finding.severity) == (rule, "error")
+    assert (finding.place.path, finding.place.line) == (f"{tmp_path}/{file}", line)

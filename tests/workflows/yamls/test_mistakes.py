@@ -37,7 +37,7 @@ def told(text: str) -> list[str]:
     (root,) = parse_documents(text, "f")
     with pytest.raises(ValidationError) as caught:
         File.model_validate(root.to_python())
-    return format_validation_errors(root, File, caught.value, PATTERN_DESCRIPTIONS)
+    return list(map(str, format_validation_errors(root, File, caught.value, PATTERN_DESCRIPTIONS)))
 
 
 POOL = "clusters:\n- pools:\n  - poolName: a\n    "

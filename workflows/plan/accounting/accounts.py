@@ -141,11 +141,12 @@ class ChangeTracer:
         get_deploy_scripts = cache(partial(find_deploy_scripts, git_range))
         new_parse_errors = git_range.after.document_cache.findings_by_path
         old_parse_errors = git_range.before.document_cache.findings_by_path
+        explained_places = {doubt.location for doubt in self.doubts if doubt.finding}
         for path in git_range.changed_files:
             parse_errors = new_parse_errors.get(path) or old_parse_errors.get(path)
             if path not in self._default_classifications:
                 yield from classify_loose_file(git_range, path, get_deploy_scripts)
-            elif parse_errors:
+            elif parse_errors and parse_errors[0].place not in explained_places:
                 yield Doubt(
                     subject_name=path,
                     location=parse_errors[0].place,

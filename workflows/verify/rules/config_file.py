@@ -4,15 +4,15 @@ import errno
 import os
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from workflows.site.config_file import SiteError, read_document
-from workflows.site.model import as_exportable_site, load
+from workflows.site.config_file import SiteError, error_places, read_document
+from workflows.site.model import load
 from workflows.site.shorthand import PATCHES_KEY
-from workflows.verify import shell
 from workflows.verify.files import UnreadableFile
-from workflows.verify.findings import VerifyFinding, make_error, make_warning
+from workflows.verify.findings import Severity, VerifyFinding, make_error, make_warning
 from workflows.verify.generated import CONFIG_FILE, is_generated
 from workflows.verify.tree import Tree
 from workflows.yamls.header import TEMPLATE_PATH
@@ -37,16 +37,24 @@ def find_load_problems(tree: Tree, path: str) -> list[VerifyFinding]:
         config = read_document(Path(path), read_file)
         if problems := list(_check_patch_files(tree, config)):
             return problems
-        as_exportable_site(load(path, for_export=True, read_file=read_file))
+        load(path, for_export=True, read_file=read_file)
     except UnreadableFile:
         return []  # the document cache reports it, and `export` may still be able to read it
     except SiteError as error:
-        reasons = "; ".join(line.strip() for line in str(error).splitlines())
-        command = f"${{EDITOR:-vi}} {shell.quote_path(path)}"
-        return [
-            make_error("malformed", "config file", SourceLocation(path, 1), f"does not load: {reasons}", next=command)
-        ]
+        return [_report_load_error(tree, path, error)]
     return []
+
+
+def _report_load_error(tree: Tree, path: str, error: SiteError) -> VerifyFinding:
+    places = error_places(error) or (SourceLocation(path, 1),)
+    # A mistake in the config file goes before one in a patch file, so that `verify rollout.yaml` shows it.
+    place = min(places, key=lambda place: place.path != path)
+    for syntax_error in tree.document_cache.findings_by_path.get(place.path, ()):
+        if places == (syntax_error.place,):  # reuse that finding, because equal findings are shown once
+            return replace(syntax_error, severity=Severity.ERROR)
+
+    reasons = "; ".join(line.strip() for line in str(error).splitlines())
+    return make_error("malformed", "config file", place, f"does not load: {reasons}")
 
 
 def _read_file(tree: Tree, path: Path) -> str:
