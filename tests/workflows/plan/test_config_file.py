@@ -71,6 +71,7 @@ def test_range_that_removes_or_installs_the_gate_says_so(folder: Path) -> None:
 BREAKING_EDITS = {
     "imgae: unknown key": ("rollout.yaml", "\nimage:", "\nimgae:"),
     "not YAML": ("rollout.yaml", "enforce: true", "enforce: [true"),
+    "expected a mapping": ("rollout.yaml", CONFIG, "some words"),
     "0 documents": ("rollout.yaml", CONFIG, ""),
     "the patch is empty": ("patches/pages.yaml", FILES["patches/pages.yaml"], ""),
 }

@@ -102,7 +102,7 @@ def _is_config(document: YamlNode) -> bool:
 def _referenced_files(config: YamlNode) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
     for field_path, value in walk_leaves(config):
-        if not isinstance(value, str):
+        if not field_path or not isinstance(value, str):
             continue
         hook_file, _, _function = value.partition(":")  # a hook is written as `hooks.py:drain`
         if field_path[-1] == "file":
