@@ -30,6 +30,7 @@ from guards.core.rollout.messages.machine_events import replacement_events
 from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
+from guards.runner.ages import age_on_both_clocks
 from guards.runner.renewal import MAX_SNAPSHOT_AGE, PermitRenewal
 from guards.runner.revocation import PermitWithheld, qualified_run_name
 from guards.runner.session import LeaseSession
@@ -143,7 +144,7 @@ class PermitWriter:
         if violated_invariants:
             causes = "; ".join(f"{violation.invariant}: {violation.message}" for violation in violated_invariants)
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
-        if self.clock.now() - poll.now > MAX_SNAPSHOT_AGE:
+        if age_on_both_clocks(self.clock, poll.now, poll.snapshot.server_clock_offset) > MAX_SNAPSHOT_AGE:
             raise PermitWithheld("the API server answers too slowly for current lists")
 
     def _with_revocation_times(self, gate: Gate, revoked_grants: set[PermitGrant]) -> Gate:

@@ -226,6 +226,16 @@ def test_no_permit_is_granted_from_cluster_state_older_than_ten_seconds(seconds,
     assert ("too slowly" in verdict.findings[-1].text) is (not permits)
 
 
+@pytest.mark.parametrize(("on_the_pod", "on_the_server", "permits"), [(0, 10, [CP1]), (0, 11, []), (11, 0, [])])
+def test_age_of_the_cluster_state_counts_on_either_clock(on_the_pod, on_the_server, permits):
+    step = Step(cp=OLD)
+    poll = step.poll()
+    step.seconds = on_the_pod
+    step.ahead = timedelta(seconds=on_the_server - on_the_pod)
+    step.keeper.write_permits(poll, WAIT)
+    assert step.unrevoked == permits
+
+
 def test_forbidden_error_on_writing_a_permit_ends_the_step():
     step = Step(cp=OLD)
     step.errors[WRITE] = [Forbidden("no permission")]
