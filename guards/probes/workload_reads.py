@@ -17,11 +17,9 @@ from guards.kube.errors import KubeError
 from guards.probes.context import ProbeContext
 from guards.shared.cli_hints import cli_hint
 from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 
 T = TypeVar("T")
-
-WORKLOAD_READ_SECONDS = 40.0
-"""The time for all reads of the workload cluster in one evaluation. The step cannot renew its Lease meanwhile."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ A failed check raises `PermitWithheld`, which ends only the current attempt.
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import timedelta
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts import reboots
@@ -37,15 +37,21 @@ from guards.output.journal import Journal
 from guards.parameters import RebootMode, Scope
 from guards.probes.prober import Prober
 from guards.probes.sidero_servers import boot_service_nodes, read_servers
+from guards.runner.ages import age_on_both_clocks
 from guards.runner.own_workflow import OwnWorkflowReader
 from guards.runner.renewal import MAX_SNAPSHOT_AGE
 from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
 from guards.shared.text import printable
 from guards.shared.values import TalosInstallation
-from guards.talos.ports import Channel, OutcomeUnknown, TalosError, TalosHosts
+from guards.shared.workload_access import WORKLOAD_READ_SECONDS
+from guards.talos.ports import MACHINE_QUERY_SECONDS, Channel, OutcomeUnknown, TalosError, TalosHosts
 
 _MAX_REASON_LENGTH = 400
+_MAX_STORAGE_READ_TIME = timedelta(seconds=WORKLOAD_READ_SECONDS)
+_MAX_ETCD_READ_TIME = timedelta(seconds=MACHINE_QUERY_SECONDS)
+_ATTEMPT_ERRORS = (PermitWithheld, TalosError, KubeError, LeaseLost)
+"""The errors that end one attempt to reboot a host, but not the step."""
 
 
 @dataclass
@@ -84,7 +90,7 @@ class HostRebooter:
             _withhold_if(reboots.manual_reboot_reason(poll, host))
             _withhold_if(_data_risk_reason(poll, host))
             return self._reboot(poll, host, talos, answer)
-        except (PermitWithheld, TalosError, KubeError, LeaseLost) as error:
+        except _ATTEMPT_ERRORS as error:
             return self._note_blocked(poll, host, str(error))
 
     def _note_blocked(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
@@ -121,49 +127,50 @@ class HostRebooter:
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, installation: TalosInstallation) -> Poll:
         """Check, record and send one reboot, in the order that the module's docstring explains.
 
-        A failure after the request is recorded has one of two effects. Before the last read of the Server, the poll
-        keeps the host as it was, without the request. From that read on, the request counts in `host.reboot_count`
-        even if it was never sent.
+        If a check fails after the request is recorded, the returned poll has the host without that request. So only a
+        request that was sent, or whose pod was lost, counts in `host.reboot_count`.
         """
         _require_quorum_without(host, poll, talos)
 
         with closing(talos.connect_to(installation)) as channel:
             began_at = self.clock.now()
+            server_ahead = self.clock.server_ahead()
             self._require_network_boot(poll, host)
             self._require_authority(poll)
             self._require_released(host)
             recorded_host = self._record_request(poll, host, installation)
 
-            # Everything is read again, because connecting and the Lease's write may have taken long.
-            slow_reads_began_at = self.clock.now()
-            unrecorded_host = self.with_storage_risks(poll, host)
-            _require_quorum_without(host, poll, talos)  # after the storage, whose read can take much longer
-            # Exclude these two reads from `MAX_SNAPSHOT_AGE`. Each has a time limit of its own.
-            slow_read_time = self.clock.now() - slow_reads_began_at
-            self._require_network_boot(poll, host)
-            fresh_poll = replace(poll, snapshot=self.read_snapshot())
-            if blocked_reason := _data_risk_reason(fresh_poll, unrecorded_host):
-                return self._note_blocked(poll, unrecorded_host, blocked_reason)  # this host has no recorded request
-            self._require_authority(poll)
+            # Everything is read again, because connecting and the Lease's write may have taken long. The two slow reads
+            # come first. Their time is allowed on top of `MAX_SNAPSHOT_AGE`, but only up to their own time limits,
+            # because more would mean that the pod has stalled.
+            try:
+                storage_read_at = self.clock.now()
+                host = self.with_storage_risks(poll, host)
+                etcd_read_at = self.clock.now()
+                _require_quorum_without(host, poll, talos)
+                storage_time = min(etcd_read_at - storage_read_at, _MAX_STORAGE_READ_TIME)
+                etcd_time = min(self.clock.now() - etcd_read_at, _MAX_ETCD_READ_TIME)
 
-            updated_host, log_text = self._send_request(channel, recorded_host, began_at + slow_read_time)
+                self._recheck_management_cluster(poll, host)
+                age = age_on_both_clocks(self.clock, began_at, server_ahead)
+                if age > MAX_SNAPSHOT_AGE + storage_time + etcd_time:
+                    raise PermitWithheld("the API server answers too slowly for current checks")
+            except _ATTEMPT_ERRORS as error:  # caught here, so that the host keeps the storage risks that were read
+                return self._note_blocked(poll, host, str(error))
+
+            updated_host, log_text = _send_request(channel, recorded_host)
         self.journal.log_line(self.clock.now(), Finding("freed-host", log_text))
         return with_host(poll, updated_host)
 
-    def _send_request(self, channel: Channel, host: FreedHost, began_at: datetime) -> tuple[FreedHost, str]:
-        """Send the recorded request, unless the checks since `began_at` are stale. Return the host and a log line."""
-        try:
-            self._require_released(host)
-            if self.clock.now() - began_at > MAX_SNAPSHOT_AGE:
-                raise PermitWithheld("the API server answers too slowly for current checks")
-            channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
-        except OutcomeUnknown:
-            return host, f"{host} may be rebooting: it did not answer the request"
-        except (PermitWithheld, TalosError, KubeError) as error:
-            host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_REASON_LENGTH))
-            return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
-        else:
-            return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
+    def _recheck_management_cluster(self, poll: Poll, host: FreedHost) -> None:
+        """Repeat the checks that read the management cluster. The Server is read last, just before the request."""
+        self._require_network_boot(poll, host)
+        fresh_poll = replace(poll, snapshot=self.read_snapshot())
+        _withhold_if(_data_risk_reason(fresh_poll, host))
+        if not self.session.lock.confirm_unchanged():
+            raise PermitWithheld("another process of this run has just written the Lease")
+        self._require_authority(poll)
+        self._require_released(host)
 
     def _require_authority(self, poll: Poll) -> None:
         """Raise PermitWithheld unless the Lease is held, the step still runs, and nothing on the Cluster stops it."""
@@ -204,6 +211,18 @@ class HostRebooter:
         if not self.session.store(lease_state):
             raise PermitWithheld("the request could not be recorded in the Lease")
         return recorded_host
+
+
+def _send_request(channel: Channel, host: FreedHost) -> tuple[FreedHost, str]:
+    """Send the recorded request. Return the host and a log line."""
+    try:
+        channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
+    except OutcomeUnknown:
+        return host, f"{host} may be rebooting: it did not answer the request"
+    except TalosError as error:
+        host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_REASON_LENGTH))
+        return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
+    return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
 
 
 def _require_quorum_without(host: FreedHost, poll: Poll, talos: TalosHosts) -> None:

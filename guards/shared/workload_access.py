@@ -8,6 +8,9 @@ from dataclasses import dataclass
 
 from guards.shared.storage import StorageKind
 
+WORKLOAD_READ_SECONDS = 40.0
+"""The time for all reads of the workload cluster in one evaluation. The step cannot renew its Lease meanwhile."""
+
 KUBECONFIGS_SECRET = "capi-rollout-kubeconfigs"  # noqa: S105 - a name
 """The Secret in `argo.namespace` with the read-only kubeconfigs, each under the key `<namespace>.<cluster>`."""
 

@@ -20,6 +20,8 @@ from grpclib.client import Channel, Handler
 from grpclib.protocol import H2Protocol
 from h2.exceptions import ProtocolError
 
+from guards.talos.ports import MACHINE_QUERY_SECONDS
+
 T = TypeVar("T")
 
 # The phases of opening a connection, as error messages name them.
@@ -48,7 +50,7 @@ class TalosTimeouts:
     """Timeout for the TLS handshake and the HTTP/2 greeting after it."""
     call_seconds: float = 4
     """Timeout for one API call."""
-    per_machine_seconds: float = 8
+    per_machine_seconds: float = MACHINE_QUERY_SECONDS
     """Timeout for querying one machine at all its addresses in parallel, and for one reboot request."""
     all_machines_seconds: float = 10
     """Total timeout in seconds for one round of Talos API queries, which covers all machines."""

@@ -8,6 +8,9 @@ from guards.exits import Exit
 from guards.parameters import RebootMode
 from guards.shared.values import TalosInstallation
 
+MACHINE_QUERY_SECONDS = 8
+"""The time limit for querying one machine. Several machines are queried in parallel."""
+
 
 class TalosError(Exception):
     """Base class of Talos errors. The message names the file or machine, what was seen and what was expected."""

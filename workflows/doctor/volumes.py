@@ -8,8 +8,7 @@ from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
-from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from workflows.connect.volumes import VolumeSurvey, list_pool_keys, survey_volumes, volume_policy
 from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site

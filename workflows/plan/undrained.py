@@ -18,8 +18,7 @@ from guards.kube.fields import get_annotation, get_controller_ref, get_label, ge
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
-from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
-from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE, POD
 from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level

@@ -1,6 +1,7 @@
 """One attempt to reboot a freed host: what withholds it, and what is recorded."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -91,6 +92,23 @@ def test_obstacle_during_the_record_still_stops_the_request(step, obstruct, caus
 def test_obstacle_during_the_storage_read_still_stops_the_request(step, obstruct, cause) -> None:
     step.facts["storage"] = ROOK
     step.during["read storage"] = lambda: obstruct(step)
+    freed = step.try_reboot(host())
+    assert cause in freed.reboot_blocked_reason
+    assert (freed.reboot_count, step.reboots) == (0, [])
+
+
+@pytest.mark.parametrize(("obstruct", "cause"), **cases(LATE_OBSTACLES))
+def test_obstacle_does_not_hide_a_last_copy_that_was_just_read(step, obstruct, cause) -> None:
+    step.facts["storage"] = ROOK
+    step.storage_risks = (RISK,)
+    step.during["read storage"] = lambda: obstruct(step)
+    assert step.try_reboot(host(storage_risks=())).storage_risks == (RISK,), cause
+
+
+@pytest.mark.parametrize(("holder", "cause"), [("argo/rival/uid-rival", "rival"), ("argo/run/uid-run", "process")])
+def test_write_to_the_lease_after_the_record_stops_the_request(step, holder, cause) -> None:
+    step.facts["storage"] = ROOK
+    step.during["read storage"] = lambda: step.put("Lease", NAME, spec={"holderIdentity": holder})
     assert cause in step.try_reboot(host()).reboot_blocked_reason
     assert step.reboots == []
 
@@ -109,12 +127,30 @@ def test_etcd_member_that_fails_meanwhile_withholds_the_reboot_until_it_is_back(
     assert step.reboots == [RebootMode.FORCE]
 
 
-def test_slow_answer_from_etcd_does_not_withhold_the_reboot(step) -> None:
+@pytest.mark.parametrize(("excess", "requests"), [(10, 1), (11, 0)])
+@pytest.mark.parametrize(("read", "time_limit"), [("read storage", 40), ("ask etcd", 8)])
+def test_stall_beyond_the_time_limit_of_a_read_makes_the_checks_stale(step, read, time_limit, excess, requests) -> None:
+    step.facts["storage"] = ROOK
     step.etcd_peers = [1, 2]
-    step.during["update Lease"] = lambda: step.during.update({"ask etcd": lambda: step.wait(11)})
+    step.during["update Lease"] = lambda: step.during.update({read: lambda: step.wait(time_limit + excess)})
+    assert step.try_reboot(host(scope=CP)).reboot_count == len(step.reboots) == requests
+
+
+def test_times_of_both_slow_reads_are_allowed_together(step) -> None:
+    step.facts["storage"] = ROOK
+    step.etcd_peers = [1, 2]
+    delays = {"read storage": lambda: step.wait(45), "ask etcd": lambda: step.wait(13)}
+    step.during["update Lease"] = lambda: step.during.update(delays)
     step.try_reboot(host(scope=CP))
-    assert step.now() == after(11)
-    assert step.reboots == [RebootMode.FORCE]
+    assert (step.now(), step.reboots) == (after(58), [RebootMode.FORCE])
+
+
+@pytest.mark.parametrize(("frozen_seconds", "requests"), [(10, 1), (11, 0)])
+def test_time_that_only_the_servers_clock_shows_makes_the_checks_stale(step, frozen_seconds, requests) -> None:
+    step.facts["storage"] = ROOK
+    step.ahead = timedelta(seconds=3)
+    step.during["read storage"] = lambda: setattr(step, "ahead", timedelta(seconds=3 + frozen_seconds))
+    assert step.try_reboot(host()).reboot_count == len(step.reboots) == requests
 
 
 def test_run_that_has_lost_the_lease_names_the_new_holder(step) -> None:

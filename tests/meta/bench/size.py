@@ -8,8 +8,8 @@ from contextlib import closing
 
 from guards.core.workflow_size import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.parameters import Parameters
-from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
 from guards.shared.storage import encode_storage
+from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
 from tests.meta.bench.large_cluster import pools
 from tests.meta.bench.table import ROOT, Row, Sizes
