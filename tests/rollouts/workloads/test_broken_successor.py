@@ -97,17 +97,3 @@ def test_explain_has_the_cause_and_the_revert_during_the_run_and_after_a_stop():
         print(advice)
         for part in ("DaemonSet shop/driver", "CrashLoopBackOff", "revert it", "--workloads"):
             assert part in advice
-
-
-@pytest.mark.parametrize(("pool", "dead"), [("w", "w-2"), ("w", "cp-2"), ("cp", "cp-2")])
-@pytest.mark.parametrize("has_ended", [False, True])
-def test_cause_and_revert_are_still_shown_after_another_machine_dies(pool, dead, has_ended):
-    lab = held(pool)
-    lab.after(60, faults.cut_power, lab, dead)
-    run = lab.rerun(900 if has_ended else 300)
-    assert (run.exit is not None) is has_ended
-    assert lab.removed == [f"{pool}-1"]
-    for part in ("DaemonSet shop/driver", "revert it"):
-        assert part in lab.explain(run)
-        if has_ended:
-            assert part in run.sentence

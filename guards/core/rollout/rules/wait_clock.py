@@ -4,12 +4,9 @@ For example, a soak time of two hours must not trigger a progress timeout of one
 `with_waits` at each poll. `step` is the scope that it supervises: the control plane or the workers.
 """
 
-from collections.abc import Iterator
-from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.comparisons import comparison_waits, latest_regressions
-from guards.core.gate.conditions.records import open_replacements, pool_reference
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.plan import permits_to_grant, plan
 from guards.core.hosts.advice import host_waits
 from guards.core.observations import Progress
@@ -37,8 +34,6 @@ def with_waits(poll: Poll, step: Scope) -> Poll:
     waits = leading_waits + _all_pending_waits(poll, step)
 
     moving = _is_moving(poll, step)
-    if not waits and not moving:
-        waits = tuple(_broken_workload_waits(poll))
     # The estimate is stored first, because `compute_held_since` compares the waits with it.
     poll = poll.with_run_state(checks_stable_at=estimate_stable_at(poll, waits, moving=moving))
     poll = poll.with_run_state(waits=waits, held_since=compute_held_since(poll, waits, moving=moving))
@@ -57,20 +52,6 @@ def _all_pending_waits(poll: Poll, step: Scope) -> tuple[Wait, ...]:
     for pool_plan in plan(poll):
         removal_waits += pool_plan.waits
     return (*removal_waits, *end_of_step_waits(poll, step), *maintenance_waits(poll, step))
-
-
-def _broken_workload_waits(poll: Poll) -> Iterator[Wait]:
-    """Yield a wait for each replacement that has broken a workload.
-
-    A removal that is held, as when another machine is down, has no waits. Nothing else would then name the workload.
-    """
-    if poll.parameters.repair:
-        return  # a repair run does not wait for workloads
-    for record in open_replacements(poll):
-        if latest_regressions(poll, record):
-            for wait in comparison_waits(poll, record):
-                # It is not urgent, because the workload may only need the machine that is down.
-                yield replace(wait, pool=pool_reference(poll, record), urgent=False)
 
 
 def _is_moving(poll: Poll, step: Scope) -> bool:

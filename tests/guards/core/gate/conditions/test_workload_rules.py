@@ -16,7 +16,6 @@ from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.wait_clock import with_waits
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
@@ -28,7 +27,6 @@ from guards.core.workloads import (
     WorkloadBaseline,
     WorkloadReadings,
 )
-from guards.parameters import Scope
 from guards.shared.remedies import Risk, safe_remedy
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened, removal
@@ -327,26 +325,3 @@ def test_held_removal_does_not_keep_the_baseline_of_an_allowed_one_from_being_re
     turn = PoolGatePlan(pool_of(poll, "w"), (held, allowed), (allowed,), None)
     monkeypatch.setattr("guards.core.gate.queries.plan", lambda _: (turn,))
     assert workload_queries(poll).baseline_node_names == ("node-w-2",)
-
-
-def test_broken_workload_is_reported_during_a_hold_and_pauses_no_timeout():
-    poll = compared(reading(lasted=86_400, regressions=(WEB,)), w="old old+off new")
-    run_state = with_waits(poll, Scope.WORKERS).run_state
-    (wait,) = run_state.waits
-    assert (wait.reason, wait.pool, wait.urgent) == (WEB.text, "MachineDeployment w", False)
-    assert REVERT_COMMIT_REMEDY in wait.remedies
-    assert run_state.waiting_since is None
-
-
-NOT_REPORTED = {
-    "not compared yet": (None, {"w": "old old+off new"}),
-    "a repair run": (FAILING, {"w": "old old+off new", "repair": True}),
-    "a revert is under way": (FAILING, {"w": "new new old"}),
-    "the next removal reports it": (FAILING, {}),
-}
-
-
-@pytest.mark.parametrize(("answer", "facts"), **cases(NOT_REPORTED))
-def test_workloads_get_no_needless_wait_of_their_own(answer, facts):
-    waits = with_waits(compared(answer, **facts), Scope.WORKERS).run_state.waits
-    assert [wait for wait in waits if not wait.delayed_machines_text] == []
