@@ -166,6 +166,7 @@ class HostRebooter:
         """Repeat the checks that read the management cluster. The Server is read last, just before the request."""
         self._require_network_boot(poll, host)
         fresh_poll = replace(poll, snapshot=self.read_snapshot())
+        _withhold_if(reboots.manual_reboot_reason(fresh_poll, host))
         _withhold_if(_data_risk_reason(fresh_poll, host))
         if not self.session.lock.confirm_unchanged():
             raise PermitWithheld("another process of this run has just written the Lease")

@@ -153,6 +153,12 @@ def test_time_that_only_the_servers_clock_shows_makes_the_checks_stale(step, fro
     assert step.try_reboot(host()).reboot_count == len(step.reboots) == requests
 
 
+def test_restore_that_only_the_last_read_shows_stops_the_request(step) -> None:
+    step.rebooter.read_snapshot = lambda: replace(step.poll_with().snapshot, backup_restore_evidence="went back")
+    assert "restored" in step.try_reboot(host()).reboot_blocked_reason
+    assert step.reboots == []
+
+
 def test_run_that_has_lost_the_lease_names_the_new_holder(step) -> None:
     step.put("Lease", NAME, spec={"holderIdentity": "argo/rival/uid-rival"})
     step.session.renew_and_store(step.poll_with())
