@@ -14,8 +14,8 @@ pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts")]
 PEER, DRAIN = "b-1", 15
 UNNOTICED = 16
 """The seconds for which a dead kubelet's heartbeat can look fresh: 12 until it is overdue, and two reads."""
-LAST_READS = 10
-"""The requests that follow the start of the last read of the data. They check the Machines, the run and the Server."""
+LAST_READS = 11
+"""The requests after the start of the last read of the data. They check Sidero, the Machines, the run and the Server."""
 
 
 def fail_disk(lab: ReplicatedScene) -> None:
