@@ -18,6 +18,7 @@ from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe, is_evidence_too_old
 from guards.core.remediation.silence import record_unreachable_machines
+from guards.core.remediation.stuck import find_down_machines
 from guards.core.remediation_log import with_remediation, with_remediation_state, without_remediation
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, record_action_as_progress
@@ -62,11 +63,12 @@ class RemediationExecutor:
     def attempt(self, order: RemediationOrder, poll: Poll) -> tuple[Poll, Finding]:
         """Attempt one reboot or delete, and return a finding with its result or with the reason why it was not sent.
 
-        If an error occurs before the request is sent, nothing is changed.
+        If an error occurs before the request is sent, no machine is touched.
         """
         try:
             with self._open_channel(order) as channel:
                 snapshot, answers = self.evidence.read_fresh(poll)
+                poll = self._update_silences(poll, snapshot, answers)
                 order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
                 fresh_poll = replace(poll, snapshot=snapshot)
                 pool = _pool_of(order.machine, snapshot)
@@ -109,6 +111,15 @@ class RemediationExecutor:
         with closing(self.talos.connect(answer)) as channel:
             yield channel
 
+    def _update_silences(self, poll: Poll, snapshot: Snapshot, answers: TalosAnswers) -> Poll:
+        """Return the poll with the fresh evidence on which machines are unreachable.
+
+        The result must be kept even if the action is withheld, because a sign of life restarts the wait for a delete.
+        """
+        down_machines = find_down_machines(snapshot, self.session.scope)
+        run_state = record_unreachable_machines(poll.run_state, answers, down_machines, snapshot.taken_at)
+        return replace(poll, run_state=run_state)
+
     def _confirm_order(
         self, order: RemediationOrder, run_state: RunState, snapshot: Snapshot, answers: TalosAnswers
     ) -> tuple[RemediationOrder, Snapshot]:
@@ -117,7 +128,6 @@ class RemediationExecutor:
         Raise ActionWithheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
         poll = build_poll(run_state, snapshot, self.parameters)
-        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, answers, (order.machine,), poll.now))
         advice = decide_remediation(poll, self.session.lock.lease_state, self.session.scope, answers)
 
         new_order = advice.order
