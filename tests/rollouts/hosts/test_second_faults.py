@@ -15,7 +15,7 @@ PEER, DRAIN = "b-1", 15
 UNNOTICED = 16
 """The seconds for which a dead kubelet's heartbeat can look fresh: 12 until it is overdue, and two reads."""
 LAST_READS = 11
-"""The requests after the start of the last read of the data. They check Sidero, the Machines, the run and the Server."""
+"""The requests after the last read of the data begins. They check Sidero, the Machines, the run and the Server."""
 
 
 def fail_disk(lab: ReplicatedScene) -> None:
