@@ -17,6 +17,8 @@ COMPARISON_STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
 MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
+STATIC_POD = "StaticPod"
+"""The kind of a `Workload` that is a static pod. Its name is the pod's, without the kubelet's suffix `-NODE`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,13 +7,14 @@ What is expected afterwards depends on the owner, and `Workload.required_ready_c
 
 - A Job, or another owner whose pod is not recreated, needs only the Node's labels and resources.
 - A DaemonSet needs one pod on the successor, unless it selects only the old Node.
+- A static pod must run on the successor too.
 - Any other owner needs as many working pods as it has now.
 """
 
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.workloads import Workload, WorkloadBaseline
+from guards.core.workloads import STATIC_POD, Workload, WorkloadBaseline
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
@@ -28,7 +29,7 @@ MIN_READY_TIME = timedelta(seconds=10)
 
 
 def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
-    """Return the Node's baseline, with the DaemonSets first."""
+    """Return the Node's baseline, with the static pods and the DaemonSets first."""
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
@@ -47,7 +48,10 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
             workload = _merge_requirements(workload, workloads_by_name[name])
         workloads_by_name[name] = workload
 
-    workloads = sorted(workloads_by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
+    workloads = sorted(
+        workloads_by_name.values(),
+        key=lambda workload: (workload.kind != STATIC_POD, workload.kind != DAEMON_SET, str(workload)),
+    )
     return WorkloadBaseline(
         node_name=node_name,
         hostname=node.labels.get(HOSTNAME_LABEL, ""),
@@ -75,6 +79,9 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     # One pod represents the owner: a long-running one, if there is any.
     pod = max(pods, key=lambda pod: pod.is_recreated_on_eviction)
     workload = Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name)
+    if pod.owner_kind == STATIC_POD:
+        return replace(workload, required_ready_count=1) if pod.is_recreated_on_eviction else None
+
     workload = _with_requirements(workload, requirements, node)
     if not pod.is_recreated_on_eviction:
         # A pod such as a Job's need not come back, but its next run needs the same labels and resources.

@@ -1,7 +1,7 @@
 """Compare the cluster with a baseline, and report what worked before a replacement and does not work now.
 
-There are three kinds of regression: a DaemonSet has no working pod on the new Node, a workload has fewer Ready
-pods than before, or the new Node lacks a label or resource that a workload needs.
+There are three kinds of regression: a DaemonSet or a static pod does not work on the new Node, a workload has fewer
+Ready pods than before, or the new Node lacks a label or resource that a workload needs.
 
 A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
 StatefulSet as it is now. The *successor* is the new Node.
@@ -12,14 +12,14 @@ StatefulSet as it is now. The *successor* is the new Node.
 2. Check that the successor has the labels and resources that the controller still needs.
 3. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
 
-Any other kind of owner, such as a Job, is judged without a `Controller` (`_check_other_owner`).
+A static pod, and any other kind of owner, such as a Job, is judged without a `Controller`.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
-from guards.core.workloads import BaselineComparison, Regression, Workload, WorkloadBaseline
+from guards.core.workloads import STATIC_POD, BaselineComparison, Regression, Workload, WorkloadBaseline
 from guards.shared.preconditions import is_waived
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
@@ -27,7 +27,7 @@ from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
+from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner, static_pods_on
 
 MAX_REGRESSIONS = 5
 """The comparison ends after this many. Each costs further requests, and is stored in the Lease."""
@@ -50,7 +50,7 @@ class _Context:
 def find_regressions(
     view: WorkloadView, comparison: BaselineComparison, policy: VolumePolicy
 ) -> tuple[Regression, ...]:
-    """Return the first few regressions that are not waived, beginning with the DaemonSets."""
+    """Return the first few regressions that are not waived, in the order of the baseline."""
     context = _Context(
         view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
     )
@@ -71,6 +71,9 @@ def _distinct_regressions(context: _Context) -> Iterator[Regression]:
 
 def _check_workload(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of one workload in the baseline."""
+    if workload.kind == STATIC_POD:
+        yield from _check_static_pod(context, workload)
+        return
     if workload.kind not in CONTROLLER_KINDS:
         yield from _check_other_owner(context, workload)
         return
@@ -105,6 +108,15 @@ def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Con
     """Return the controllers that may have taken the workload's place: new ones of its kind and namespace."""
     controllers = context.view.controllers(workload.kind, workload.namespace)
     return [other for other in controllers if other.created_at and other.created_at >= context.baseline.read_at]
+
+
+def _check_static_pod(context: _Context, workload: Workload) -> Iterator[Regression]:
+    """Yield a regression if the static pod is absent from the successor, or does not work there."""
+    pods = static_pods_on(context.view, workload, context.successor.name)
+    if not pods:
+        yield messages.missing_static_pod_regression(workload, context.successor)
+    elif not pods[0].is_healthy:
+        yield messages.broken_pod_regression(workload, "does not work on the new Node", pods[0], claims=[])
 
 
 def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Controller) -> Iterator[Regression]:

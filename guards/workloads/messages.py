@@ -43,6 +43,12 @@ def missing_daemon_regression(daemon_set: Controller, node: NodeCapabilities) ->
     return _controller_regression(daemon_set, text)
 
 
+def missing_static_pod_regression(workload: Workload, node: NodeCapabilities) -> Regression:
+    text = f"{workload} has no pod on Node {node.name}"
+    remedy = _suggest_kubectl_describe("node", node.name)
+    return Regression(f"{workload.namespace}/{workload.name}", text, node_name=node.name, remedies=(remedy,))
+
+
 def missing_replica_regression(controller: Controller, problem: str) -> Regression:
     """Return the regression for a controller that has not created enough pods."""
     cause = printable(controller.pod_creation_error, MAX_QUOTE_CHARS) or "no further pod has been created"

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from guards.core.workloads import STATIC_POD
 from guards.kube.fields import (
     get_bool,
     get_controller_ref,
@@ -35,6 +36,8 @@ RECENT_RESTART_PERIOD = timedelta(seconds=10)
 The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
 """
 VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
+MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+"""Marks the copy of a static pod that its kubelet keeps in the API."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,7 +107,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
 def _is_recreated(pod: Object, owner_kind: str) -> bool:
     """Return whether the pod is meant to keep running, and is replaced after an eviction."""
     restart_policy = get_str(pod, "spec", "restartPolicy") or "Always"
-    if owner_kind in ("Pod", "Node", "Job"):  # a pod without a controller, a static pod, or a task that ends
+    if owner_kind in ("Pod", "Node", "Job"):  # a pod that no controller recreates, or a task that ends
         return False
     # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
     return restart_policy == "Always" or owner_kind == VIRTUAL_MACHINE_KIND
@@ -114,7 +117,11 @@ def _owner_of(pod: Object) -> tuple[str, str]:
     """Return the kind and name of the pod's owner.
 
     For a ReplicaSet of an Argo Rollout, return the Rollout, because each update creates another ReplicaSet.
+    A static pod's owner is its manifest, which has the same name on every Node.
     """
+    if MIRROR_ANNOTATION in get_metadata_map(pod, "annotations"):
+        return STATIC_POD, get_str(pod, "metadata", "name").removesuffix(f"-{get_str(pod, 'spec', 'nodeName')}")
+
     owner = get_controller_ref(pod)
     if not owner:
         return "Pod", get_str(pod, "metadata", "name")

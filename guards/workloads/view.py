@@ -3,6 +3,7 @@
 from datetime import datetime
 from typing import Protocol
 
+from guards.core.workloads import STATIC_POD, Workload
 from guards.storage.volumes import Volume
 from guards.workloads.controllers import Controller
 from guards.workloads.needs import NodeCapabilities
@@ -43,6 +44,12 @@ def pods_of_controller(view: WorkloadView, controller: Controller) -> list[Pod]:
 def pods_of_controller_on(view: WorkloadView, controller: Controller, node: str) -> list[Pod]:
     """Return the controller's pods on one Node, except those that have finished or are being deleted."""
     return [pod for pod in view.pods_on(node) if controller.owns(pod) and not pod.has_ended]
+
+
+def static_pods_on(view: WorkloadView, workload: Workload, node: str) -> list[Pod]:
+    """Return the mirror pod of a static pod on one Node, if there is one."""
+    owner = (STATIC_POD, workload.namespace, workload.name)
+    return [pod for pod in view.pods_on(node) if (pod.owner_kind, pod.namespace, pod.owner_name) == owner]
 
 
 def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:

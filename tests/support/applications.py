@@ -149,6 +149,18 @@ def app(kind, *states, name="web", replicas=None, version=1, created=LONG_AGO, n
     return objects
 
 
+def static_pod(state, name="haproxy", namespace="kube-system", **pod_spec):
+    """Return the mirror pod that a kubelet creates. Talos and kubeadm both give their components these labels."""
+    node_name = state["spec"]["nodeName"]
+    (pod,) = app("Node", state, name=node_name, namespace=namespace, **pod_spec)
+    pod["metadata"] |= {
+        "name": f"{name}-{node_name}",
+        "labels": {"component": name, "tier": "control-plane"} if name.startswith("kube-") else {},
+        "annotations": {"kubernetes.io/config.mirror": "0f3a", "kubernetes.io/config.source": "file"},
+    }
+    return [pod]
+
+
 def baseline(objects, old=None):
     return read_node_baseline(WorkloadReader(Listing([old or node(OLD), node(OTHER), *objects]), BEFORE), OLD)
 

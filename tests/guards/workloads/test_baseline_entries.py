@@ -27,7 +27,7 @@ IGNORED = {
     "crashing every two minutes": app("DaemonSet", restarted(OLD, BEFORE, ago=100, ran=120)),
     "evicted": app("Deployment", finished(OLD)),
     "bare pod": app("", up(OLD)),
-    "static pod": app("Node", up(OLD)),
+    "owned by its Node, but no mirror pod": app("Node", up(OLD)),
     "Job": app("Job", up(OLD), restartPolicy="OnFailure"),
     "step of a run": app("Workflow", up(OLD), restartPolicy="Never"),
     "on another Node": app("Deployment", up(OTHER)),

@@ -1,0 +1,58 @@
+"""A successor needs the static pods of the machine that it replaces."""
+
+import pytest
+
+from tests.support.applications import (
+    AFTER,
+    NEW,
+    OLD,
+    OTHER,
+    app,
+    baseline,
+    compare,
+    down,
+    finished,
+    losses,
+    restarted,
+    static_pod,
+    terminating,
+    up,
+)
+from tests.support.workloads import node
+
+BEFORE = static_pod(up(OLD)) + static_pod(up(OTHER))
+
+
+def test_static_pod_is_recorded_first_and_without_its_node():
+    first, _ = baseline(app("DaemonSet", up(OLD)) + BEFORE).workloads
+    assert (str(first), first.required_ready_count) == ("StaticPod kube-system/haproxy", 1)
+
+
+@pytest.mark.parametrize("pod", [static_pod(down(OLD)), static_pod(up(OLD), restartPolicy="OnFailure")])
+def test_broken_or_finite_static_pod_is_not_recorded(pod):
+    assert baseline(pod).workloads == ()
+
+
+BROKEN = {
+    "absent": [],
+    "crashing": static_pod(down(NEW)),
+    "between two crashes": static_pod(restarted(NEW, AFTER)),
+    "rejected by the kubelet": static_pod(finished(NEW)),
+    "being deleted": static_pod(terminating(up(NEW))),
+    "in another namespace": static_pod(up(NEW), namespace="shop"),
+    "with another name": static_pod(up(NEW), name="haproxy-2"),
+    "a DaemonSet of that name": app("DaemonSet", up(NEW), name="haproxy", namespace="kube-system"),
+}
+
+
+@pytest.mark.parametrize("case", BROKEN)
+def test_static_pod_that_does_not_work_on_the_successor_holds_until_it_is_waived(case):
+    after = BROKEN[case] + static_pod(up(OTHER))
+    (regression,) = compare(BEFORE, after)
+    assert (regression.waiver_name, regression.node_name) == ("kube-system/haproxy", NEW)
+    assert losses(BEFORE, after, waivers=("workload/kube-system/haproxy",)) == []
+
+
+@pytest.mark.parametrize("name", [NEW, OLD, "cp-4.example.org"])
+def test_working_static_pod_passes_under_any_node_name(name):
+    assert losses(BEFORE, static_pod(up(name)), new=node(name)) == []
