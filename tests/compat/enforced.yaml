@@ -6,7 +6,8 @@ soak: 10m
 approval: {afterFirstMachine: true, beforeWorkers: true}
 windows: ["sat,sun 22:00 6h Europe/Berlin"]
 maxConcurrentClusters: 2
-backstop: true
+backstop: continue
+backstopPing: capi-rollout-ping
 protect: strict
 tryHooks: true
 syncPeriod: 1m
@@ -17,6 +18,7 @@ preconditions:
   images: true
   localVolumes: true
   allVolumes: true
+  workloads: true
   talosctl: {tag: v1.13.9}
   disruptionBudgets: {secret: capi-rollout-kubeconfigs}
   waive: [host-power/server-3]
@@ -29,6 +31,7 @@ hooks:
     - {name: record, timeout: 5m, retries: 1, templateRef: {name: storage, template: record}, inputs: [machine, node]}
   afterMachine:
     - {name: purge, with: {grace: 5m}, container: {image: "registry.example.org/purge:1", command: [purge]}}
+    - {name: verify, afterStorage: true, container: {image: "registry.example.org/verify:1", command: [verify]}}
   afterRollout:
     - {name: tidy, logInMessage: true, container: {image: "registry.example.org/tidy:1", command: [tidy]}}
 storage:

@@ -17,6 +17,7 @@ from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
 from guards.simulator import LAB, Simulation
 from guards.simulator.simulation import RUN_NAMESPACE
+from guards.simulator.timing import NEVER
 from guards.storage.receipt import VERSION, Receipt
 from guards.storage.steps import StepContext, load_storage_system
 from tests.guards.storage.longhorn.world import World as Longhorn
@@ -24,6 +25,7 @@ from tests.guards.storage.rook.scripted import Scripted
 from tests.rollouts.hosts.scenes import Scene
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.retry.stalled import ONLY_A_HOOK, reverted
+from tests.rollouts.unattended.installation import Installation
 from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.checked import Checked
 from tests.support.rollouts.harness import Cluster
@@ -31,6 +33,7 @@ from tests.support.simulator import extra_faults, permit_edits
 from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person
 from tests.support.storage.cloudnativepg import World as Databases
+from tests.support.workloads import WithWorkloads
 from workflows.gate.record import Author, with_gate_opened
 from workflows.site import Site
 
@@ -182,6 +185,39 @@ def host_rebooted() -> Cluster:
     return lab
 
 
+def workload_broken() -> Cluster:
+    """Simulate a run that is stopped while a DaemonSet's pod crashes on the first successor."""
+    lab = WithWorkloads("w")
+    lab.crashing = {"w-4"}
+    lab.run(600, stuckAfter="4m")
+    lab.stop_run()
+    return lab
+
+
+def request_stopped() -> Cluster:
+    """Simulate a triggered run that a person stops at its first machine, and two passes of the backstop."""
+    site = Installation()
+    site.push("cp", "w")
+    site.until_removed()
+    site.stop()
+    site.live(1500)
+    site.end_processes()
+    return site
+
+
+def request_continued() -> Cluster:
+    """Simulate a run of the workers that loses its pod, and the backstop's run that fails on a dead successor."""
+    site = Installation()
+    site.plan("w-4", boot=NEVER)
+    site.push("w")
+    site.submit(scope="workers")
+    site.until_removed().lose_pod()
+    site.live(3600)
+    site.end_processes()
+    assert site.automatic_runs
+    return site
+
+
 def storage_calls() -> dict[str, StepContext]:
     """Return a call of the step before a machine for each storage system, on a Node that holds data."""
     longhorn = Longhorn()
@@ -212,7 +248,8 @@ def record(config: Path, folder: Path) -> None:
         "receipts": {kind: _receipt(call) for kind, call in storage_calls().items()},
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
-    for scenario in (*scenarios, retry_offered, retried, stopped, host_released, host_rebooted):
+    scenarios += retry_offered, retried, stopped, host_released, host_rebooted
+    for scenario in (*scenarios, workload_broken, request_stopped, request_continued):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():
