@@ -1,8 +1,9 @@
-"""A simulated workload cluster: the Nodes of the machines, and one DaemonSet with a pod on each."""
+"""A simulated workload cluster: the machines' Nodes, one DaemonSet, and the static pods of the control plane."""
 
 from collections.abc import Callable, Iterator
 from typing import TypeVar
 
+from guards.core.workloads import CONTROL_PLANE_COMPONENTS
 from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.simulator.records import Node
@@ -29,10 +30,9 @@ class SimulatedWorkloads:
         return any(machine.is_serving and machine not in self._old_machines for machine in self._world.machines())
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
-        """List by kind and field selector. All pods have the same namespace and labels, so those are ignored."""
         results = []
         for api_object in self._objects():
-            if api_object["kind"] == kind.name and _matches_field_selector(api_object, kind.field_selector):
+            if api_object["kind"] == kind.name and _is_selected(api_object, namespace, labels, kind.field_selector):
                 results.append(read(api_object))
         return results
 
@@ -43,16 +43,19 @@ class SimulatedWorkloads:
                 continue
             yield _render_node(machine.node)
             is_new = machine not in self._old_machines
-            yield _render_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
+            yield _render_daemon_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
+            if machine.pool is self._world.control_plane:
+                for component in CONTROL_PLANE_COMPONENTS:
+                    yield _render_mirror_pod(machine.node, component)
 
 
-def _matches_field_selector(api_object: Object, selector: str) -> bool:
-    """Evaluate a selector on `metadata.name` or `spec.nodeName`. No other fields are simulated."""
-    if not selector:
-        return True
-    name = api_object["metadata"]["name"]
-    node_name = api_object["spec"].get("nodeName")
-    return selector in (f"metadata.name={name}", f"spec.nodeName={node_name}")
+def _is_selected(api_object: Object, namespace: str, labels: str, fields: str) -> bool:
+    """Evaluate a list request. Only equality is simulated, and only the fields `metadata.name` and `spec.nodeName`."""
+    metadata = api_object["metadata"]
+    own_labels = {f"{key}={value}" for key, value in metadata.get("labels", {}).items()}
+    own_fields = (f"metadata.name={metadata['name']}", f"spec.nodeName={api_object['spec'].get('nodeName')}")
+    has_labels = not labels or own_labels.issuperset(labels.split(","))
+    return namespace in ("", metadata.get("namespace")) and has_labels and fields in ("", *own_fields)
 
 
 def _render_daemon_set() -> Object:
@@ -70,23 +73,34 @@ def _render_node(node: Node) -> Object:
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}}
 
 
-def _render_pod(node: Node, *, crashes: bool) -> Object:
+def _render_daemon_pod(node: Node, *, crashes: bool) -> Object:
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": DAEMON_SET, "uid": DAEMON_SET, "controller": True}
+    metadata = {"namespace": NAMESPACE, "labels": _LABELS, "ownerReferences": [owner]}
+    return _render_pod(node, DAEMON_SET, metadata, "driver", crashes=crashes)
+
+
+def _render_mirror_pod(node: Node, component: str) -> Object:
+    owner = {"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.name, "controller": True}
+    metadata = {
+        "namespace": "kube-system",
+        "labels": {"component": component, "tier": "control-plane"},
+        "annotations": {"kubernetes.io/config.mirror": component},
+        "ownerReferences": [owner],
+    }
+    return _render_pod(node, component, metadata, component, crashes=False)
+
+
+def _render_pod(node: Node, name: str, metadata: Object, container: str, *, crashes: bool) -> Object:
     is_ready = node.status == "True" and not crashes
     state = {"waiting": {"reason": "CrashLoopBackOff"}} if crashes else {"running": {}}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {
-            "namespace": NAMESPACE,
-            "name": f"{DAEMON_SET}-{node.name}",
-            "labels": _LABELS,
-            "ownerReferences": [owner],
-        },
-        "spec": _POD_SPEC | {"nodeName": node.name},
+        "metadata": metadata | {"name": f"{name}-{node.name}"},
+        "spec": {"containers": [{"name": container, "image": name}], "nodeName": node.name},
         "status": {
             "phase": "Running",
             "conditions": [{"type": "Ready", "status": str(is_ready)}],
-            "containerStatuses": [{"name": "driver", "ready": is_ready, "state": state}],
+            "containerStatuses": [{"name": container, "ready": is_ready, "state": state}],
         },
     }

@@ -42,7 +42,7 @@ def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters
         "windows": parameters.windows and not parameters.enforce,
         "reuse of Node names": parameters.hooks,
         "trials and durations of hooks": parameters.hooks,
-        "workloads other than one DaemonSet": parameters.compares_workloads,
+        "workloads other than one DaemonSet and the control plane's pods": parameters.compares_workloads,
         "heartbeats": parameters.enforce,
     }
     # A feature is worth mentioning only if the setting that brings it into play is on.
