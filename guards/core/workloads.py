@@ -19,6 +19,8 @@ MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
 STATIC_POD = "StaticPod"
 """The kind of a `Workload` that is a static pod. Its name is the pod's, without the kubelet's suffix `-NODE`."""
+CONTROL_PLANE_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+"""The static pods in `kube-system` that Talos and kubeadm both start on a control-plane Node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,7 +32,10 @@ class Workload:
     namespace: str
     name: str
     required_ready_count: Annotated[int, stored_as("ready")] = 0
-    """How many Ready pods it must have again. With 0, as for a Job, only labels and resources are compared."""
+    """How many Ready pods it must have again. With 0, as for a Job, only labels and resources are compared.
+
+    A static pod with 0 was not seen on the old Node, and is required only if another Node has it.
+    """
     previously_broken_count: Annotated[int, stored_as("broken")] = 0
     """How many of its pods did not work before."""
     required_node_labels: Annotated[tuple[str, ...], stored_as("labels")] = ()
@@ -57,6 +62,12 @@ class WorkloadBaseline:
     workloads: tuple[Workload, ...] = ()
     omitted_count: Annotated[int, stored_as("omitted")] = 0
     """How many workloads were left out to keep the stored baseline small."""
+
+    @property
+    def was_read(self) -> bool:
+        """False for the baseline that stands in for that of a control-plane machine, and has only its components."""
+        seen = [each for each in self.workloads if each.kind != STATIC_POD or each.required_ready_count]
+        return bool(self.hostname or seen)
 
 
 @dataclass(frozen=True, slots=True)

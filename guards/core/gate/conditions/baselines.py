@@ -14,7 +14,8 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.workloads import MAX_READING_AGE, WorkloadBaseline
+from guards.core.workloads import CONTROL_PLANE_COMPONENTS, MAX_READING_AGE, STATIC_POD, Workload, WorkloadBaseline
+from guards.parameters import Scope
 
 
 def find_stored_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
@@ -51,15 +52,34 @@ def with_baseline(poll: Poll, record: Replacement) -> Replacement:
 
     If a successor is replaced too, its Node is not used for a new baseline, because its workloads may be broken.
     """
-    if record.workload_baseline or not poll.parameters.compares_workloads:
+    if not poll.parameters.compares_workloads:
         return record
-    if record.removal_started_at is not None:
-        # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
-        # the controller has picked another machine than the expected one.
-        is_new = _find_previous_record(poll, record.name) is None and record.removed_machine_name == record.name
-        if not is_new:
-            return record
-    return replace(record, workload_baseline=find_baseline(poll, record.name))
+    baseline = record.workload_baseline
+    if record.removal_started_at is None:
+        return replace(record, workload_baseline=baseline or find_baseline(poll, record.name))
+
+    # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
+    # the controller has picked another machine than the expected one.
+    previous = _find_previous_record(poll, record.name)
+    if previous is None and record.removed_machine_name == record.name:
+        baseline = baseline or find_baseline(poll, record.name)
+
+    if record.scope is Scope.CONTROL_PLANE and not record.is_scale_down:
+        # Only a removal that has just begun gets a stand-in, which would otherwise undo `gate skip --workloads`.
+        known_start = previous.started_at_rfc3339 if previous and previous.removal_started_at else None
+        if baseline is None and known_start != record.started_at_rfc3339:
+            baseline = WorkloadBaseline(node_name=record.name, read_at=record.opened_at.replace(microsecond=0))
+        if baseline:
+            baseline = _with_components(baseline)
+    return replace(record, workload_baseline=baseline)
+
+
+def _with_components(baseline: WorkloadBaseline) -> WorkloadBaseline:
+    """Add the control plane's components that the baseline lacks, as when the old machine was down."""
+    recorded = set(map(str, baseline.workloads))
+    components = [Workload(kind=STATIC_POD, namespace="kube-system", name=name) for name in CONTROL_PLANE_COMPONENTS]
+    missing = [component for component in components if str(component) not in recorded]
+    return replace(baseline, workloads=(*missing, *baseline.workloads))
 
 
 def _find_previous_record(poll: Poll, name: str) -> Replacement | None:
