@@ -18,9 +18,9 @@ from guards.shared.rules import PRECONDITION_RULES, RuleId
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(
     r"""
-      (label|resource)/.+        # label/KEY or resource/NAME
-    | [-a-z0-9*]+/[-a-z0-9.*]+   # NAMESPACE/NAME
-    | [^/]*\*[^/]*               # one word with a *, which can also match the slash
+      (label|resource)/.+             # label/KEY or resource/NAME
+    | [-a-z0-9*]+/([-a-z0-9.*]|NODE)+ # NAMESPACE/NAME, where NODE stands for the old or the new Node
+    | [^/]*\*[^/]*                    # one word with a *, which can also match the slash
     """,
     re.VERBOSE,
 )
@@ -85,9 +85,10 @@ def validate_waiver(text: str) -> str:
     return text
 
 
-def waiver_instructions(rule: str, name: str) -> str:
+def waiver_instructions(rule: str, *names: str) -> str:
     """Return instructions for waiving an unmet precondition."""
-    return f"to waive it, add {rule}/{name} to preconditions.waive, export and sync"
+    waivers = ", ".join(f"{rule}/{name}" for name in names)
+    return f"to waive it, add {waivers} to preconditions.waive, export and sync"
 
 
 def is_waived(waivers: Iterable[str], rule: str, name: str) -> bool:

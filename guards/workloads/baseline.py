@@ -54,7 +54,7 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
     )
     return WorkloadBaseline(
         node_name=node_name,
-        hostname=node.labels.get(HOSTNAME_LABEL, ""),
+        hostname=node.hostname,
         read_at=view.now.replace(microsecond=0),
         workloads=tuple(workloads[:MAX_WORKLOADS]),
         omitted_count=len(workloads[MAX_WORKLOADS:]),

@@ -9,6 +9,7 @@ StatefulSet as it is now. The *successor* is the new Node.
 `find_regressions` takes each workload through these steps (`_check_workload`):
 
 1. Find its controller. If that is gone or served only the old Node, look for new ones that may have taken its place.
+   Pass over one that an operator has left behind for a former Node.
 2. Check that the successor has the labels and resources that the controller still needs.
 3. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
 
@@ -16,7 +17,7 @@ A static pod, and any other kind of owner, such as a Job, is judged without a `C
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 
 from guards.core.workloads import STATIC_POD, BaselineComparison, Regression, Workload, WorkloadBaseline
@@ -24,7 +25,7 @@ from guards.shared.preconditions import is_waived
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims
-from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
+from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller, without_node
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
 from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner, static_pods_on
@@ -44,7 +45,15 @@ class _Context:
 
     def waives(self, name: str) -> bool:
         """Return whether the user accepts the regression with this name, such as `NAMESPACE/NAME` or `label/KEY`."""
-        return is_waived(self.policy.waivers, "workload", name)
+        return any(is_waived(self.policy.waivers, "workload", form) for form in (name, self.for_any_node(name)))
+
+    def for_any_node(self, waiver_name: str) -> str:
+        """Return the name with `NODE` in place of the old or the new Node, so that its waiver fits every machine."""
+        namespace, _, name = waiver_name.partition("/")
+        if namespace in ("label", "resource"):
+            return waiver_name
+        nodes = (self.baseline.node_name, self.baseline.hostname, self.successor.name, self.successor.hostname)
+        return f"{namespace}/{without_node(name, *nodes)}"
 
 
 def find_regressions(
@@ -64,9 +73,10 @@ def _distinct_regressions(context: _Context) -> Iterator[Regression]:
         if context.waives(f"{workload.namespace}/{workload.name}"):
             continue
         for regression in _check_workload(context, workload):
-            if regression.waiver_name not in reported and not context.waives(regression.waiver_name):
-                reported.add(regression.waiver_name)
-                yield regression
+            name = context.for_any_node(regression.waiver_name)
+            if name not in reported and not context.waives(regression.waiver_name):
+                reported.add(name)
+                yield replace(regression, waiver_name=name)
 
 
 def _check_workload(context: _Context, workload: Workload) -> Iterator[Regression]:
@@ -84,6 +94,8 @@ def _check_workload(context: _Context, workload: Workload) -> Iterator[Regressio
         candidates += _find_renamed_controllers(context, workload)
 
     for candidate in candidates:
+        if _is_leftover(context, candidate):
+            continue
         yield from _check_node_requirements(context, workload, _current_requirements(context, candidate))
         if candidate.kind == DAEMON_SET:
             yield from _check_daemon_set(context, workload, candidate)
@@ -104,6 +116,26 @@ def _is_for_old_node_only(context: _Context, workload: Workload, controller: Con
     return not _expects_ready_pods(workload) and not _daemon_pods(context, controller)
 
 
+def _is_leftover(context: _Context, controller: Controller) -> bool:
+    """Return whether an operator has left this Deployment of a former Node behind, and the successor's own works.
+
+    Rook does that with its crash collectors. Its monitors and OSDs are pinned too, but not named after their Node.
+    """
+    if controller.kind != DEPLOYMENT or not controller.has_owner:
+        return False
+    # After a retry, it can be pinned to the first successor, which the baseline does not name.
+    hostname = controller.node_requirements.pinned_hostname or context.baseline.hostname
+    pattern = without_node(controller.name, hostname, context.baseline.node_name)
+    if pattern == controller.name or context.view.has_node(hostname):
+        return False
+
+    successor = context.successor
+    for other in context.view.controllers(DEPLOYMENT, controller.namespace):
+        if without_node(other.name, successor.name, successor.hostname) == pattern:
+            return any(pod.is_healthy for pod in pods_of_controller_on(context.view, other, successor.name))
+    return False
+
+
 def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Controller]:
     """Return the controllers that may have taken the workload's place: new ones of its kind and namespace."""
     controllers = context.view.controllers(workload.kind, workload.namespace)
@@ -113,10 +145,23 @@ def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Con
 def _check_static_pod(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield a regression if the static pod is absent from the successor, or does not work there."""
     pods = static_pods_on(context.view, workload, context.successor.name)
-    if not pods:
-        yield messages.missing_static_pod_regression(workload, context.successor)
-    elif not pods[0].is_healthy:
+    if any(pod.is_healthy for pod in pods):
+        return
+    if not _expects_ready_pods(workload) and not _runs_on_a_peer(context, workload):
+        return
+    if pods:
         yield messages.broken_pod_regression(workload, "does not work on the new Node", pods[0], claims=[])
+    else:
+        yield messages.missing_static_pod_regression(workload, context.successor)
+
+
+def _runs_on_a_peer(context: _Context, component: Workload) -> bool:
+    """Return whether another Node has this component of the control plane. It need not be Ready at this moment."""
+    for pod in context.view.pods_in(component.namespace, "tier=control-plane"):  # Talos and kubeadm set that label
+        is_component = (pod.owner_kind, pod.owner_name) == (STATIC_POD, component.name)
+        if is_component and not pod.has_ended and pod.node_name != context.successor.name:
+            return True
+    return False
 
 
 def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Controller) -> Iterator[Regression]:

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -38,6 +39,8 @@ class Controller:
     name: str
     created_at: datetime | None
     is_deleting: bool
+    has_owner: bool
+    """Whether it belongs to another object, such as an operator's resource."""
     replicas: int
     """`spec.replicas`. Not meaningful for a DaemonSet."""
     ready_replicas: int
@@ -68,6 +71,14 @@ def controller_of(pod: Pod) -> tuple[str, str]:
     return pod.owner_kind, pod.owner_name
 
 
+def without_node(name: str, *node_names: str) -> str:
+    """Return an object's name with `NODE` in place of these Nodes' names. No real name has capital letters."""
+    for node_name in sorted(filter(None, node_names), key=len, reverse=True):
+        digest = hashlib.sha256(node_name.encode()).hexdigest()[:32]  # what Rook writes if the name would be too long
+        name = re.sub(rf"(?<![^-.])({re.escape(node_name)}|{digest})(?![^-.])", "NODE", name)
+    return name
+
+
 def read_controller(manifest: Object, kind: str) -> Controller:
     """Parse a DaemonSet, Deployment or StatefulSet from its API object."""
     pod_spec = get_dict(manifest, "spec", "template", "spec")
@@ -82,6 +93,7 @@ def read_controller(manifest: Object, kind: str) -> Controller:
         name=require_str(manifest, "metadata", "name"),
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
         is_deleting=is_deleting(manifest),
+        has_owner=bool(get_list(manifest, "metadata", "ownerReferences")),
         replicas=get_replicas(manifest, "spec", "replicas"),
         ready_replicas=get_int(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,

@@ -26,6 +26,10 @@ class NodeCapabilities:
     """The names of its extended resources and huge pages, such as `nvidia.com/gpu`."""
     taints: tuple[str, ...]
 
+    @property
+    def hostname(self) -> str:
+        return self.labels.get(HOSTNAME_LABEL, "")
+
     def has_label(self, requirement: str) -> bool:
         """Return whether the Node meets a label requirement, written as `KEY` or `KEY=VALUE|VALUE`."""
         key, has_values, values = requirement.partition("=")
@@ -40,7 +44,7 @@ class NodeCapabilities:
 
     def is_volatile_label(self, key: str) -> bool:
         """Return whether a successor is expected to have another value for this label of the Node."""
-        is_node_name = self.labels[key] in (self.name, self.labels.get(HOSTNAME_LABEL))
+        is_node_name = self.labels[key] in (self.name, self.hostname)
         return is_node_name or bool(_VOLATILE_KEY.search(key))
 
 
@@ -73,6 +77,13 @@ class NodeRequirements:
                 elif operator in ("Exists", "Gt", "Lt"):
                     labels.add(key)
         return frozenset(labels)
+
+    @property
+    def pinned_hostname(self) -> str:
+        """The only hostname that the pod accepts, or ""."""
+        prefix = f"{HOSTNAME_LABEL}="
+        hostnames = [label.removeprefix(prefix) for label in self.labels if label.startswith(prefix)]
+        return hostnames[0] if len(hostnames) == 1 and "|" not in hostnames[0] else ""
 
     def selects_node_by_name(self, name: str) -> bool:
         """Return whether the node affinity selects this Node by its name."""

@@ -16,7 +16,7 @@ from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
 from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_controller
-from guards.workloads.needs import NodeCapabilities, read_node_capabilities
+from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, read_node_capabilities
 from guards.workloads.pods import Pod, read_pod
 
 T = TypeVar("T")
@@ -37,6 +37,9 @@ class WorkloadReader:
         if node is None:
             raise NotFound(f"Node {name} does not exist")
         return node
+
+    def has_node(self, hostname: str) -> bool:
+        return any(self.client.list(NODE, CLUSTER_WIDE, f"{HOSTNAME_LABEL}={hostname}", bool))
 
     def pods_on(self, node: str) -> list[Pod]:
         pods = self._list_pods(POD.where("spec.nodeName", node), CLUSTER_WIDE, ANY_LABELS)

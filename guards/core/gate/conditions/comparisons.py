@@ -5,7 +5,7 @@ A successor can be Ready and still be unable to run what the old Node ran, for e
 compares the cluster with the baseline in the background. This module turns the latest result into a wait.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
@@ -15,11 +15,13 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
+    CONTROL_PLANE_COMPONENTS,
     MAX_READING_AGE,
     BaselineComparison,
     ComparisonReading,
     Regression,
 )
+from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.preconditions import waiver_instructions
 from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
@@ -65,7 +67,8 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     if record.workload_baseline is None or not needs_workload_comparison(poll, record):
         return
 
-    subject = f"the workloads of Node {record.workload_baseline.node_name}"
+    baseline = record.workload_baseline
+    subject = f"the workloads of Node {baseline.node_name}" if baseline.was_read else f"the workloads of {record.name}"
     reading = _latest_reading(poll, record)
     if reading is None:
         reason = f"{subject} have not been compared yet"
@@ -101,12 +104,14 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
     is_stuck = poll.now - reading.same_result_since >= poll.parameters.stuck_after
     stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
+        # The API server that does not answer may be the successor's.
+        revert = (REVERT_COMMIT_REMEDY,) if record.scope is Scope.CONTROL_PLANE else ()
         return Wait(
             "workload",
             f"{subject} cannot be compared",
             detail=reading.error,
             key=record.name,
-            remedies=(connect_cluster_remedy(poll), stop_waiting),
+            remedies=(connect_cluster_remedy(poll), *revert, stop_waiting),
             urgent=is_stuck,
             awaited_description=subject,
         )
@@ -117,15 +122,21 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
         # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
-    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, _waiver_remedy(poll, first_regression)]
+    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, *waiver_remedies(poll, reading.regressions)]
     reason = "; ".join(regression.text for regression in reading.regressions)
     return Wait(
         "workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, awaited_description=subject
     )
 
 
-def _waiver_remedy(poll: Poll, regression: Regression) -> Remedy:
-    """Return the remedy that waives a regression. It starts a new run, because a run never rereads its settings."""
-    waive = Step(waiver_instructions("workload", regression.waiver_name))
+def waiver_remedies(poll: Poll, regressions: Iterable[Regression]) -> tuple[Remedy, ...]:
+    """Return the remedy that waives these regressions. It starts a new run, because a run never rereads its settings.
+
+    There is none if one of them is a component of the control plane, which a waiver would give up on every machine.
+    """
+    names = [regression.waiver_name for regression in regressions]
+    if any(f"kube-system/{component}" in names for component in (*CONTROL_PLANE_COMPONENTS, "etcd")):
+        return ()
+    waive = Step(waiver_instructions("workload", *names))
     stop = Step("stop the run", commands.cli(poll, "stop"))
-    return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS)
+    return (new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS),)

@@ -1,0 +1,82 @@
+"""Operators, such as Rook, that create a Deployment for each Node and leave it behind when the Node goes."""
+
+from hashlib import sha256
+
+import pytest
+
+from guards.shared.preconditions import validate_waiver
+from tests.support.applications import MEANWHILE, NEW, OLD, OTHER, app, down, losses, pending, up
+from tests.support.workloads import HOSTNAME, node
+
+OWNER = {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "name": "rook-ceph", "uid": "1", "controller": True}
+
+
+def pinned(name, hostname, state, *, kind="Deployment", owned=True, **options):
+    objects = app(kind, state, name=name, nodeSelector={HOSTNAME: hostname}, **options)
+    if owned:
+        objects[0]["metadata"]["ownerReferences"] = [OWNER]
+    return objects
+
+
+def exporter(hostname, state, **options):
+    return pinned(f"exporter-{hostname}", hostname, state, **options)
+
+
+BEFORE = exporter(OLD, up(OLD))
+LEFTOVER = exporter(OLD, pending())
+NAMESAKE = exporter(NEW, up(NEW), created=MEANWHILE)
+
+
+def test_leftover_holds_nothing_once_its_namesake_is_ready():
+    assert losses(BEFORE, LEFTOVER + NAMESAKE) == []
+
+
+HOLDS = {
+    "no namesake": LEFTOVER,
+    "the namesake crashes": LEFTOVER + exporter(NEW, down(NEW)),
+    "only another Node has one": LEFTOVER + exporter(OTHER, up(OTHER)),
+    "the successor has another application": LEFTOVER + pinned(f"collector-{NEW}", NEW, up(NEW)),
+    "the Node still exists": [node(OLD), *LEFTOVER, *NAMESAKE],
+    "no operator owns it": exporter(OLD, pending(), owned=False) + NAMESAKE,
+}
+
+
+@pytest.mark.parametrize("case", HOLDS)
+def test_deployment_of_the_old_node_holds_otherwise(case):
+    assert losses(BEFORE, HOLDS[case]) == ["shop/exporter-NODE"]
+
+
+@pytest.mark.parametrize(("old", "new"), [("mon-a", "mon-d"), ("osd-0", "osd-3")])
+def test_pinned_deployment_that_is_not_named_after_its_node_holds(old, new):
+    after = pinned(old, OLD, pending()) + pinned(new, NEW, up(NEW), created=MEANWHILE)
+    assert losses(pinned(old, OLD, up(OLD)), after) == [f"shop/{old}"]
+
+
+def test_stateful_set_is_no_leftover():
+    before, after = (exporter(OLD, state, kind="StatefulSet") for state in (up(OLD), pending()))
+    assert losses(before, after + NAMESAKE) == ["shop/exporter-NODE"]
+
+
+def test_leftover_of_a_successor_that_was_reverted_holds_nothing():
+    deleted_meanwhile = pinned("osd-0", OLD, up(OLD))
+    after = LEFTOVER + exporter("bad-node", pending(), created=MEANWHILE) + NAMESAKE
+    assert losses(BEFORE + deleted_meanwhile, after) == []
+
+
+@pytest.mark.parametrize("suffix", [str, lambda hostname: sha256(hostname.encode()).hexdigest()[:32]])
+def test_name_can_have_the_hostname_label_or_its_hash(suffix):
+    nodes = node(OLD, {HOSTNAME: "rack-1"}), node(NEW, {HOSTNAME: "rack-2"})
+    before, leftover = (pinned(f"exporter-{suffix('rack-1')}", "rack-1", state) for state in (up(OLD), pending()))
+    assert losses(before, leftover, *nodes) == ["shop/exporter-NODE"]
+    assert losses(before, leftover + pinned(f"exporter-{suffix('rack-2')}", "rack-2", up(NEW)), *nodes) == []
+
+
+@pytest.mark.parametrize("name", ["exporter-NODE", f"exporter-{OLD}", "exporter-*"])
+def test_waiver_can_name_the_node_or_stand_for_it(name):
+    assert losses(BEFORE, LEFTOVER, waivers=(validate_waiver(f"workload/shop/{name}"),)) == []
+
+
+@pytest.mark.parametrize("name", ["exporter", "exporter-manager", f"exporter-{OLD}s", f"exporter-{OTHER}"])
+def test_waiver_for_every_node_covers_no_other_workload(name):
+    before, after = (app("Deployment", state, name=name) for state in (up(OLD), pending()))
+    assert losses(before, after, waivers=("workload/shop/exporter-NODE",)) == [f"shop/{name}"]
