@@ -181,7 +181,7 @@ last-copy:
   means: The next machine may have the only copy of data in one of your `storage` systems, or that system would lose its quorum without it.
   do: Wait for the rebuild, or add the copy that the message asks for. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
 local-volume:
-  means: The next machine has a bound node-local volume that neither `storage` nor `volumes` covers.
+  means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers.
   do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
     machine.**
 minor-skip:
@@ -213,8 +213,8 @@ talos-config:
   do: Correct the [patch](configuration.md#talos-patches) or the version in git. To skip only the comparison of versions, waive
     `talos-config/POOL/version`. **If you waive a real error, the old machine is wiped, and its successor does not start.**
 unguarded-volume:
-  means: Neither `storage` nor `volumes` accounts for a bound volume or a storage system, so the run waits before the first machine.
-    A check for a whole driver does not account for a volume with one replica.
+  means: Neither `storage` nor `volumes` accounts for a bound or retained volume, or a storage system, so the run waits before the first
+    machine. A check for a whole driver does not account for a volume that may have one replica.
   do: Add one of the printed lines to `rollout.yaml`, stop the run, run `capi-rollout install`, and submit a new one.
     **Nothing protects a volume that you declare `external` or `disposable`.**
 version-skew:

@@ -18,7 +18,7 @@ from guards.probes.context import ProbeContext
 from guards.probes.last_copies import read_storage_reports
 from guards.probes.node_holds import HoldsByNode, group_by_node, hold_outcomes
 from guards.probes.volume_reporting import failed_read_outcome, is_first_rolling_pool, rolling_pools
-from guards.probes.workload_reads import FailedRead, read_workload_cluster
+from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
 from guards.shared.preconditions import is_waived
 from guards.shared.rules import RuleId
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -97,7 +97,7 @@ def _question_outcomes(
                 object_name=question.waiver_name,
                 message=advice.describe_question(question),
                 is_warning=not is_held,
-                remedies=advice.question_remedies(question, policy),
+                remedies=advice.question_remedies(question, policy, connect_command_hint(context)),
             )
 
 
@@ -110,8 +110,7 @@ def _local_volume_holds(
         for node_name in sorted(bound_volume.node_names):
             message = advice.describe_local_volume(bound_volume, node_name)
             remedies = advice.local_volume_remedies(bound_volume, policy)
-            claim_key = bound_volume.volume.claim_key
-            node_holds.append(NodeHold(node_name, claim_key, message, remedies=remedies, rule="local-volume"))
+            node_holds.append(NodeHold(node_name, bound_volume.key, message, remedies=remedies, rule="local-volume"))
     return group_by_node(node_holds)
 
 

@@ -42,6 +42,8 @@ LOCAL_VOLUME_ACCESS = (
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
 EXTERNAL_CEPH_ACCESS = (AccessRule("ceph.rook.io", ("cephclusters",), verbs=("list",), advisory=True),)
 """What a run needs to see that Rook's volumes are stored on a Ceph outside the workload cluster."""
+STORAGE_CLASS_ACCESS = (AccessRule("storage.k8s.io", ("storageclasses",), verbs=("list",), advisory=True),)
+"""What a run needs to count the replicas of the volumes whose driver does not record that number in them."""
 STORAGE_SYSTEM_ACCESS = (
     AccessRule("longhorn.io", ("nodes",), verbs=("list",), advisory=True),
     AccessRule("piraeus.io", ("linstorsatellites",), verbs=("list",), advisory=True),

@@ -76,7 +76,8 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
             volume_nodes[volume.name] = pinned[volume.node_affinity_terms]
 
     # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
-    unpinned_paths = [volume for volume in volumes if volume.is_local_or_host_path and not volume_nodes[volume.name]]
+    bound_paths = [volume for volume in volumes if volume.is_local_or_host_path and volume.is_bound]
+    unpinned_paths = [volume for volume in bound_paths if not volume_nodes[volume.name]]
     return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
 
 

@@ -5,6 +5,7 @@
 
 from collections.abc import Callable, Set
 from dataclasses import dataclass
+from datetime import datetime
 from typing import TypeVar
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
@@ -16,6 +17,7 @@ from guards.kube.fields import (
     get_list,
     get_metadata_map,
     get_str,
+    get_time,
     is_deleting,
     require_str,
 )
@@ -33,7 +35,11 @@ MAX_NAMESPACE_REQUESTS = 100
 _NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
 """Any other mapping in the spec of a PersistentVolume is its source."""
 _REPLICA_COUNTS = ("numberOfReplicas", "repl", "replicaCount", "replicaNumber", "placementCount", "autoPlace")
-"""The parameters of a StorageClass that count replicas. Some drivers copy them into the attributes of a volume."""
+"""The parameters of a StorageClass that count replicas.
+
+Longhorn, Mayastor and HwameiStor copy them into the attributes of a volume. LINSTOR, cStor and Portworx do not.
+"""
+_MAYASTOR = "io.openebs.csi-mayastor"
 
 _UNBOUND_PHASES = ("Available", "Released", "Failed")
 
@@ -53,7 +59,7 @@ class VolumeSource:
     secret_namespace: str = ""
     """The namespace of the Secret with which a Node mounts it."""
     has_one_replica: bool = False
-    """Whether the volume was created with one replica. Its attributes are immutable, so it may have more by now."""
+    """Whether its attributes show one replica. They are immutable, so it may have more by now."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,6 +80,9 @@ class Volume:
     """The terms of its required node affinity."""
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
+    is_retained: bool = False
+    """Whether its claim is gone, and its reclaim policy keeps the data on purpose."""
+    created_at: datetime | None = None
 
 
 def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
@@ -111,6 +120,8 @@ def read_volume(manifest: Object) -> Volume:
     claim = _parse_claim_reference(manifest)
     is_path = any(get_field(manifest, "spec", source) is not None for source in ("local", "hostPath"))
     terms = get_list(manifest, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
+    phase = get_str(manifest, "status", "phase")
+    keeps_data = get_str(manifest, "spec", "persistentVolumeReclaimPolicy") == "Retain" and not is_deleting(manifest)
     return Volume(
         name=require_str(manifest, "metadata", "name"),
         uid=require_str(manifest, "metadata", "uid"),
@@ -118,11 +129,13 @@ def read_volume(manifest: Object) -> Volume:
         is_deleting=is_deleting(manifest),
         claim_key=claim,
         claim_uid=get_str(manifest, "spec", "claimRef", "uid"),
-        is_bound=bool(claim) and get_str(manifest, "status", "phase") not in _UNBOUND_PHASES,
+        is_bound=bool(claim) and phase not in _UNBOUND_PHASES,
         is_local_or_host_path=is_path,
         node_affinity_terms=tuple(map(parse_affinity_term, terms)),
         storage_class=get_str(manifest, "spec", "storageClassName"),
         source=_parse_source(manifest),
+        is_retained=bool(claim) and phase in ("Released", "Failed") and keeps_data,
+        created_at=get_time(manifest, "metadata", "creationTimestamp"),
     )
 
 
@@ -144,14 +157,20 @@ def _parse_source(volume: Object) -> VolumeSource:
                 is_exported_by_a_pod=get_annotation(volume, "EXPORT_block") is not None,
                 ceph_cluster_id=get_str(source, "volumeAttributes", "clusterID"),
                 secret_namespace=get_str(source, "nodeStageSecretRef", "namespace"),
-                has_one_replica=_has_one_replica(get_dict(source, "volumeAttributes")),
+                has_one_replica=_has_one_replica(source),
             )
     return VolumeSource()
 
 
-def _has_one_replica(attributes: Object) -> bool:
-    for key, value in attributes.items():
-        unprefixed_key = key.rpartition("/")[2]
-        if unprefixed_key in _REPLICA_COUNTS and value == "1":
-            return True
-    return attributes.get("dataLocality") == "strict-local"  # Longhorn allows that only with one replica
+def _has_one_replica(source: Object) -> bool:
+    attributes = get_dict(source, "volumeAttributes")
+    if attributes.get("dataLocality") == "strict-local":  # Longhorn allows that only with one replica
+        return True
+    default = 1 if get_str(source, "driver") == _MAYASTOR else None
+    return (find_replica_count(attributes) or default) == 1
+
+
+def find_replica_count(parameters: Object) -> int | None:
+    """Return the number of replicas in the parameters of a StorageClass, or in the attributes of a volume."""
+    values = [str(value) for key, value in parameters.items() if key.rpartition("/")[2] in _REPLICA_COUNTS]
+    return min((int(value) for value in values if value.isdecimal()), default=None)

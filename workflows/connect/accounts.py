@@ -15,6 +15,7 @@ from guards.shared.workload_access import (
     HEARTBEAT_ACCESS,
     KUBECONFIGS_SECRET,
     LOCAL_VOLUME_ACCESS,
+    STORAGE_CLASS_ACCESS,
     STORAGE_SYSTEM_ACCESS,
     WORKLOAD_ACCESS,
     AccessRule,
@@ -119,6 +120,7 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
             yield from DISRUPTION_BUDGET_ACCESS
         if site.preconditions.local_volumes:
             yield from EXTERNAL_CEPH_ACCESS
+            yield from STORAGE_CLASS_ACCESS
             yield from LOCAL_VOLUME_ACCESS
         if site.preconditions.all_volumes:
             yield from STORAGE_SYSTEM_ACCESS

@@ -88,6 +88,6 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
 
     # A node-local volume that a question already covers is not reported a second time.
     other_local_volumes = unguarded.local_volumes_outside(unguarded.questions, policy)
-    claims = [local.volume.claim_key for local in other_local_volumes]
+    claims = [local.key for local in other_local_volumes]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
     return VolumeSurvey(tuple(questions), tuple(unwaived))

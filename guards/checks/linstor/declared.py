@@ -15,7 +15,7 @@ from guards.kube.fields import get_list, get_str, get_str_dict, require_str
 from guards.kube.ports import Object
 
 CSI_DRIVER = "linstor.csi.linbit.com"
-_STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
+STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 _CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
 _VALID_COUNT = re.compile(r"[1-9][0-9]?")
 
@@ -27,13 +27,15 @@ class StorageClass:
     replica_count: int | None = None
     """The number of replicas, or None if it is unknown."""
     uses_drbd: bool = True
+    starts_with_one_replica: bool = False
+    """Whether the driver places one replica whatever the count is, as with `placementPolicy: Balanced`."""
     pool_names: tuple[str, ...] = ()
     properties: Mapping[str, str] = field(default_factory=dict)
 
 
 def read_storage_classes(client: Client) -> dict[str, StorageClass]:
     """Return the StorageClasses by name. Raises KubeError."""
-    return dict(client.list(_STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, _parse_storage_class))
+    return dict(client.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, parse_storage_class))
 
 
 def read_controller_properties(client: Client) -> Properties:
@@ -49,7 +51,7 @@ def read_controller_properties(client: Client) -> Properties:
     return Properties.model_validate(properties)
 
 
-def _parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
+def parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
     """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
     name = require_str(manifest, "metadata", "name")
     if get_str(manifest, "provisioner") != CSI_DRIVER:
@@ -71,6 +73,7 @@ def _parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
     return name, StorageClass(
         replica_count=_replica_count(counts, parameters),
         uses_drbd="drbd" in layers,
+        starts_with_one_replica=parameters.get("placementpolicy", "").lower() == "balanced",
         pool_names=tuple(parameters.get("storagepool", "").split()),
         properties=properties,
     )

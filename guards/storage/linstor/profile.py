@@ -7,7 +7,7 @@ through the API server's service proxy.
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry
-from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
+from guards.shared.workload_access import KUBECONFIGS_SECRET, STORAGE_CLASS_ACCESS, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile
 
 _PROXY_ACCESS_WARNING = (
@@ -40,7 +40,7 @@ def profile(entry: StorageEntry) -> StorageProfile:
             AccessRule(group="piraeus.io", resources=("linstorsatellites",), verbs=("list",)),
             AccessRule(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
             # Only `apiTLS` needs these two.
-            AccessRule(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
+            *STORAGE_CLASS_ACCESS,
             AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
         ),
         manual_cleanup_message="check that `linstor storage-pool list` shows the old "

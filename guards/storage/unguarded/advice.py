@@ -10,11 +10,12 @@ the proposed line would apply to. A question about a whole storage system has no
 """
 
 import json
+import shlex
 
 from guards.shared.remedies import Remedy, Risk, safe_remedy
 from guards.shared.storage import StorageKind
 from guards.shared.text import printable
-from guards.storage.unguarded.drivers import DataLocation
+from guards.storage.unguarded.drivers import DataLocation, Replicas
 from guards.storage.unguarded.instructions import entry_instruction, line_instruction, waiver_instruction
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
@@ -40,6 +41,15 @@ def describe_question(question: StorageQuestion) -> str:
 
     example = _format_claim(question.volumes[0])
     subject = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
+    if question.is_retained:
+        subject = f"the Released volumes of {_describe_selector(question.selector)}, such as that of {example},"
+    if question.is_count_unknown:
+        cause = "no StorageClass from the time of their creation gives the number"
+        if question.volumes[0].replicas is Replicas.UNREADABLE:
+            cause = "runs may not list the StorageClasses"
+        return f"{subject} may have one replica, which the check cannot guard: {cause}"
+    if question.is_single_replica and question.is_retained:
+        return f"{subject} have one replica, and no application keeps copies of them"
     if question.is_single_replica:
         return f"{subject} were created with one replica, so the check for their driver cannot guard them"
     return f"{subject} {_describe_location(question)}, and nothing accounts for them"
@@ -56,24 +66,32 @@ def _describe_location(question: StorageQuestion) -> str:
     return "keep their data on the machines"
 
 
-def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[Remedy, ...]:
+def question_remedies(question: StorageQuestion, policy: VolumePolicy, connect_command: str = "") -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend = question.backend
     has_postgres_entry = any(entry.kind is StorageKind.CLOUDNATIVEPG for entry in policy.storage_entries)
     remedies = []
-    if question.is_on_unknown_node:
+    if any(bound.replicas is Replicas.UNREADABLE for bound in question.volumes):
+        remedies.append(safe_remedy("to let runs count their replicas, run `connect` again", connect_command))
+    if question.is_retained:
+        remedies.append(_deletion_remedy(question.volumes[0]))
+    elif question.is_on_unknown_node:
         remedies.append(
             safe_remedy("bring back the Node or the pod of each such claim, or delete a claim whose data is gone")
         )
     if backend.storage_kind:
         remedies.append(safe_remedy(entry_instruction(backend.storage_kind, backend.namespace)))
-    elif question.is_node_local and not has_postgres_entry:
+    elif question.is_node_local and not (has_postgres_entry or question.is_retained):
         add_entry = entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
         remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
 
     if _can_be_external(question):
         remedies.append(_external_remedy(question.selector))
-    remedies.append(_check_remedy(question, policy))
+    if not question.is_retained:
+        remedies.append(_check_remedy(question, policy))
+    if question.is_count_unknown:
+        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        remedies.append(Remedy(f"if each of them has several replicas, {waive}", loss=Risk.DATA))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
         waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
@@ -84,7 +102,10 @@ def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[
 def describe_local_volume(bound: BoundVolume, node: str) -> str:
     """Return why a node-local volume holds its own machine."""
     place = "is tied to" if bound.can_be_external else "is on a disk of"
-    return f"claim {bound.volume.claim_key} {place} Node {node}, and no storage entry covers it"
+    subject = f"claim {bound.volume.claim_key}"
+    if bound.volume.is_retained:
+        subject = f"the Released volume {bound.volume.name} of the deleted {subject}"
+    return f"{subject} {place} Node {node}, and no storage entry covers it"
 
 
 def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Remedy, ...]:
@@ -93,15 +114,23 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
     fix = safe_remedy(
         f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)"
     )
-    remedies = [fix]
+    remedies = [_deletion_remedy(bound) if bound.volume.is_retained else fix]
     if bound.can_be_external:
         selector = VolumeSelector(bound.backend.driver, bound.volume.storage_class)
         remedies.append(_external_remedy(selector))
-    if any(declaration.check and declaration.driver == bound.backend.driver for declaration in policy.declarations):
+    has_driver_check = any(line.check and line.driver == bound.backend.driver for line in policy.declarations)
+    if has_driver_check and not bound.volume.is_retained:
         copies = "the application's own copies of every claim of its class"
         add_line = line_instruction(bound.class_selector, "check: NAME")
         remedies.append(safe_remedy(f"if your check NAME waits for {copies}, {add_line}"))
     return tuple(remedies)
+
+
+def _deletion_remedy(bound: BoundVolume) -> Remedy:
+    """Return the remedy for a retained volume. Deleting the object erases nothing, but lets its machine go."""
+    name = printable(bound.volume.name, _MAX_NAME_LENGTH)
+    text = f"copy off any data that you need from PersistentVolume {name}, and then delete it in the workload cluster"
+    return Remedy(text, f"kubectl delete persistentvolume {shlex.quote(name)}", loss=Risk.DATA)
 
 
 def _can_be_external(question: StorageQuestion) -> bool:
@@ -163,7 +192,7 @@ def _single_claim_waiver(question: StorageQuestion) -> str:
 
 
 def _format_claim(bound: BoundVolume) -> str:
-    return printable(bound.volume.claim_key, _MAX_CLAIM_LENGTH)
+    return printable(bound.key, _MAX_CLAIM_LENGTH)
 
 
 def _format_claim_count(question: StorageQuestion) -> str:

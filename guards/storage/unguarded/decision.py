@@ -17,7 +17,7 @@ from guards.storage.unguarded.declarations import (
     is_unprotected_single_replica,
     releases_its_machine,
 )
-from guards.storage.unguarded.drivers import DataLocation, StorageBackend
+from guards.storage.unguarded.drivers import DataLocation, Replicas, StorageBackend
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion, UnguardedVolumes
 from guards.storage.unguarded.policy import VolumePolicy, VolumeSelector
 
@@ -32,6 +32,8 @@ class _QuestionKey(NamedTuple):
     namespace: str
     is_on_existing_node: bool
     is_single_replica: bool
+    is_retained: bool
+    is_count_unknown: bool
 
 
 def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, covered: Set[str]) -> UnguardedVolumes:
@@ -40,7 +42,7 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
     `covered` has the claims whose node-local volumes a `storage` entry looks after.
     """
     declarations = policy.declarations_by_selector
-    candidates = _volumes_to_classify(volumes, covered)
+    candidates = _volumes_to_classify(volumes, policy, covered)
     groups: dict[_QuestionKey, list[BoundVolume]] = {}
     holding_their_machine = []
     disposable = []
@@ -50,7 +52,7 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
         if bound.node_names and not releases_its_machine(bound, declaration):
             holding_their_machine.append(bound)
         is_disposable = declaration is not None and declaration.data is Data.DISPOSABLE
-        if policy.compares_workloads and bound.node_names and is_disposable:
+        if policy.compares_workloads and bound.node_names and is_disposable and not bound.volume.is_retained:
             disposable.append(bound)
 
         if _needs_an_answer(bound, declaration, policy):
@@ -70,7 +72,7 @@ def holds_rollout(question: StorageQuestion, policy: VolumePolicy, pools: Iterab
         return True
     if question.backend.data_location is not DataLocation.MACHINES:
         return False
-    if any(bound.volume.source.has_one_replica for bound in question.volumes):
+    if any(bound.replicas is not Replicas.SEVERAL for bound in question.volumes):
         return True  # a storage system's check passes until a single replica is wiped
 
     # A config that predates `volumes` cannot say which check protects which volumes, so any check is accepted if all
@@ -81,11 +83,14 @@ def holds_rollout(question: StorageQuestion, policy: VolumePolicy, pools: Iterab
     return not checked_pools.issuperset(pools)
 
 
-def _volumes_to_classify(volumes: Iterable[BoundVolume], covered_claims: Set[str]) -> list[BoundVolume]:
+def _volumes_to_classify(volumes: Iterable[BoundVolume], policy: VolumePolicy, covered: Set[str]) -> list[BoundVolume]:
     """Return the volumes in the order of their claims, without the external and the covered ones."""
     candidates = []
-    for bound in sorted(volumes, key=lambda bound: bound.volume.claim_key):
-        is_covered = bool(bound.node_names) and bound.volume.claim_key in covered_claims
+    for bound in sorted(volumes, key=lambda bound: bound.key):
+        if bound.volume.is_retained:  # a covered claim of that name is another one
+            is_covered = policy.has_storage_entry(bound.backend.system_name)
+        else:
+            is_covered = bool(bound.node_names) and bound.key in covered
         if bound.backend.data_location is DataLocation.EXTERNAL or is_covered:
             continue
         candidates.append(bound)
@@ -99,14 +104,16 @@ def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, 
     policy guards all volumes or its data may have moved to other Nodes. Any other volume needs a declaration. Even with
     one, an unprotected single replica is asked about if it is on no existing Node whose machine could be held.
     """
-    if policy.has_storage_entry(bound.backend.system_name) or policy.waives_claim(bound.volume.claim_key):
+    if policy.has_storage_entry(bound.backend.system_name) or policy.waives_claim(bound.key):
         return False
     if bound.node_names:
         may_have_moved = bound.backend.is_known_to_replicate and not bound.is_on_existing_node
         if not (policy.guards_all_volumes or may_have_moved):
             return False  # it holds only its machine
-        if is_waived(policy.waivers, "local-volume", bound.volume.claim_key):
+        if is_waived(policy.waivers, "local-volume", bound.key):
             return False  # it may be lost
+        if bound.volume.is_retained and not (bound.is_on_existing_node or may_have_moved):
+            return False  # it is left over from an earlier machine, or holds the one that has lost its Node
     if declaration is None:
         return True
     return is_unprotected_single_replica(bound, declaration) and not bound.is_on_existing_node
@@ -126,7 +133,14 @@ def _volumes_by_selector(
 def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:
     is_single_replica = is_unprotected_single_replica(bound, declaration)
     selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
-    return _QuestionKey(selector, bound.backend.namespace, bound.is_on_existing_node, is_single_replica)
+    return _QuestionKey(
+        selector=selector,
+        namespace=bound.backend.namespace,
+        is_on_existing_node=bound.is_on_existing_node,
+        is_single_replica=is_single_replica,
+        is_retained=bound.volume.is_retained and selector.storage_class is not None,
+        is_count_unknown=is_single_replica and bound.replicas in (Replicas.UNKNOWN, Replicas.UNREADABLE),
+    )
 
 
 def _build_questions(

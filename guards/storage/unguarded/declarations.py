@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from guards.shared.preconditions import is_waived
 from guards.shared.volumes import Data, VolumeDeclaration
-from guards.storage.unguarded.drivers import NFS_IN_CLUSTER
+from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Replicas
 from guards.storage.unguarded.model import BoundVolume
 from guards.storage.unguarded.policy import VolumePolicy, VolumeSelector
 
@@ -61,12 +61,14 @@ def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
     declaration = declaration_for(bound, policy.declarations_by_selector, policy)
     if declaration and declaration.data:
         return declaration.data is Data.DISPOSABLE  # external data outlives the machine, whatever is waived
-    return is_waived(policy.waivers, "local-volume", bound.volume.claim_key)
+    return is_waived(policy.waivers, "local-volume", bound.key)
 
 
 def releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
     """Return whether this line of `volumes` allows the machine that has a node-local volume to be removed."""
     if declaration is None or is_unprotected_single_replica(bound, declaration):
+        return False
+    if declaration.check and bound.volume.is_retained:
         return False
     if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:
         return True
@@ -76,12 +78,12 @@ def releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | No
 
 
 def is_unprotected_single_replica(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
-    """Return whether the volume has a single replica, and only a check for its whole driver to protect it.
+    """Return whether the volume may have a single replica, and only a check that cannot protect it.
 
-    Such a check passes until the replica is wiped. A line for the volume's StorageClass is trusted, because with it the
-    user states that the application keeps copies of its own.
+    A check for a whole driver passes until the replica is wiped. A line for the volume's StorageClass is trusted,
+    because with it the user states that the application keeps copies of its own. No application uses a retained volume.
     """
     if declaration is None or not declaration.check:
         return False
-    has_one_replica = bound.volume.source.has_one_replica or bound.backend.never_replicates
-    return declaration.storage_class is None and has_one_replica
+    has_one_replica = bound.replicas is not Replicas.SEVERAL or bound.backend.never_replicates
+    return has_one_replica and (declaration.storage_class is None or bound.volume.is_retained)

@@ -9,20 +9,24 @@ A *line* of `volumes` makes a statement about the volumes that it selects, such 
 """
 
 import re
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from guards.checks.linstor.declared import CSI_DRIVER as LINSTOR_DRIVER
+from guards.checks.linstor.declared import parse_storage_class
+from guards.kube.fields import get_dict, get_str, get_time
+from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.external import EXTERNAL_DRIVERS
-from guards.storage.volumes import VolumeSource
+from guards.storage.volumes import Volume, VolumeSource, find_replica_count
 
 NFS = "nfs"
 """The driver name for both the in-tree NFS source and the CSI driver, so that one line of `volumes` covers both."""
 NFS_IN_CLUSTER = "nfs-in-cluster"
 """The driver name for NFS that the cluster itself serves, so that a line about a file server does not cover it."""
 
-_STORAGE_KIND_BY_DRIVER = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
+_STORAGE_KIND_BY_DRIVER = {"driver.longhorn.io": StorageKind.LONGHORN, LINSTOR_DRIVER: StorageKind.LINSTOR}
 _REPLICATING_DRIVERS = frozenset({
     "io.openebs.csi-mayastor", "cstor.csi.openebs.io", "jiva.csi.openebs.io", "pxd.portworx.com", "portworxVolume",
     "csi.storageos.com", "storageos", "lvm.hwameistor.io", "replicated.csi.storage.deckhouse.io", "robin",
@@ -33,6 +37,10 @@ _NODE_LOCAL_DRIVERS = frozenset({
 _PATH_DRIVERS = frozenset({"local", "hostPath"})
 _HYBRID_DRIVERS = frozenset({"pxd.portworx.com", "portworxVolume"})
 """These replicate over the machines' disks, or attach the volumes of an appliance."""
+COUNTED_BY_CLASS = frozenset({
+    LINSTOR_DRIVER, "cstor.csi.openebs.io", "pxd.portworx.com", "replicated.csi.storage.deckhouse.io",
+})  # fmt: skip
+"""These take the number of replicas from the StorageClass, and do not copy it into the volume."""
 _CEPH_DRIVER = re.compile(r"(?:(?P<prefix>.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
 _GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")  # a hash of 32 hex digits, or a UUID
 _SERVICE_HOSTNAME = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")  # NAME.NAMESPACE.svc
@@ -44,6 +52,18 @@ class DataLocation(Enum):
     MACHINES = auto()
     EXTERNAL = auto()
     UNKNOWN = auto()
+
+
+class Replicas(Enum):
+    """How many replicas a volume was created with."""
+
+    ONE = auto()
+    SEVERAL = auto()
+    """Also assumed for a driver that shows the number nowhere."""
+    UNKNOWN = auto()
+    """Only its StorageClass could show the number, and does not."""
+    UNREADABLE = auto()
+    """Only its StorageClass could show the number, and the account may not read that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +133,32 @@ def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: Ceph
     if driver in EXTERNAL_DRIVERS:
         return StorageBackend(driver, DataLocation.EXTERNAL)
     return StorageBackend(driver, DataLocation.UNKNOWN)
+
+
+def count_replicas(volume: Volume, storage_classes: Mapping[str, Object] | None) -> Replicas:
+    """Return what a volume and its class show of its replicas. `storage_classes` is None if they may not be read."""
+    driver = volume.source.driver
+    if volume.source.has_one_replica:
+        return Replicas.ONE
+    if driver not in COUNTED_BY_CLASS:
+        return Replicas.SEVERAL
+    if storage_classes is None:
+        return Replicas.UNREADABLE
+
+    storage_class = storage_classes.get(volume.storage_class, {})
+    if get_str(storage_class, "provisioner") != driver:
+        return Replicas.UNKNOWN
+    count = find_replica_count(get_dict(storage_class, "parameters"))
+    if driver == LINSTOR_DRIVER:
+        _, placement = parse_storage_class(storage_class)
+        count = 1 if placement.starts_with_one_replica or not placement.uses_drbd else placement.replica_count
+    if count == 1:
+        return Replicas.ONE
+
+    # Parameters are immutable, so a class is created again to raise the number. That adds no replica to older volumes.
+    created_at = get_time(storage_class, "metadata", "creationTimestamp")
+    is_newer = created_at and volume.created_at and created_at > volume.created_at
+    return Replicas.SEVERAL if count and not is_newer else Replicas.UNKNOWN
 
 
 def backend_of_system(kind: StorageKind, namespace: str) -> StorageBackend:

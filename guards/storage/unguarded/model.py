@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from guards.shared.preconditions import is_waived
-from guards.storage.unguarded.drivers import StorageBackend
+from guards.storage.unguarded.drivers import Replicas, StorageBackend
 from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy, VolumeSelector
 from guards.storage.volumes import Volume
 
@@ -16,7 +16,7 @@ _NO_STORAGE_CLASS = ""
 
 @dataclass(frozen=True, slots=True)
 class BoundVolume:
-    """A PersistentVolume that has a claim, with what is known about the location of its data."""
+    """A PersistentVolume that is bound or retained, with what is known about the location of its data."""
 
     volume: Volume
     backend: StorageBackend
@@ -24,6 +24,14 @@ class BoundVolume:
     """The Nodes that have a node-local volume. Empty for any other volume."""
     is_on_existing_node: bool = False
     """Whether one of those Nodes exists. Otherwise `node_names` is a guess, and any machine may have the data."""
+    replicas: Replicas = Replicas.SEVERAL
+    is_superseded: bool = False
+    """Whether it is retained, and a new claim with the name of its old one has another volume."""
+
+    @property
+    def key(self) -> str:
+        """The name by which it is waived. The waiver for a superseded volume must not give up the new claim."""
+        return f"{self.volume.claim_key}/{self.volume.name}" if self.is_superseded else self.volume.claim_key
 
     @property
     def is_on_unknown_node(self) -> bool:
@@ -55,7 +63,16 @@ class StorageQuestion:
     selected_volumes: tuple[BoundVolume, ...] = ()
     """All volumes that the line would decide. It can select more than the question is about."""
     is_single_replica: bool = False
-    """Whether the volumes have one replica each, so that the check declared for their driver cannot protect them."""
+    """Whether the volumes may have one replica each, so that the check declared for them cannot protect them."""
+
+    @property
+    def is_retained(self) -> bool:
+        """Whether it is about retained volumes of a class. No application keeps copies of those."""
+        return self.selector.storage_class is not None and self.volumes[0].volume.is_retained
+
+    @property
+    def is_count_unknown(self) -> bool:
+        return self.is_single_replica and self.volumes[0].replicas in (Replicas.UNKNOWN, Replicas.UNREADABLE)
 
     @property
     def waiver_name(self) -> str:
@@ -63,6 +80,12 @@ class StorageQuestion:
         driver, storage_class = self.selector
         if not self.volumes:
             return f"system/{self.backend.system_name}"
+        if self.is_count_unknown:
+            return f"{storage_class or driver}/replica-count"
+        if self.is_retained and not self.is_node_local:
+            return f"{storage_class or driver}/released"
+        if self.is_retained:
+            return f"{storage_class or driver}/released-node-local"
         if self.is_single_replica:
             return f"{storage_class or driver}/single-replica"
         if self.is_node_local:

@@ -11,16 +11,26 @@ node-local volumes a `storage` entry looks after.
 from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
 
+from guards.checks.linstor.declared import STORAGE_CLASS
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import get_bool, get_str
+from guards.kube.ports import Object
 from guards.storage.affinity import Node
 from guards.storage.local_volumes import LocalVolume, nodes_by_volume, read_ephemeral_claims, read_local_volumes
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
 from guards.storage.rook.operator import OPERATOR_SELECTOR
 from guards.storage.unguarded.decision import classify_volumes
-from guards.storage.unguarded.drivers import CephLocations, DataLocation, StorageBackend, identify_backend, is_ceph
+from guards.storage.unguarded.drivers import (
+    COUNTED_BY_CLASS,
+    CephLocations,
+    DataLocation,
+    StorageBackend,
+    count_replicas,
+    identify_backend,
+    is_ceph,
+)
 from guards.storage.unguarded.model import BoundVolume, UnguardedVolumes
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.signs import find_undeclared_systems
@@ -49,7 +59,7 @@ def read_unguarded(reader: Client, policy: VolumePolicy, covered: Set[str] = fro
 
 
 def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset()) -> StorageInventory:
-    """Read the bound volumes and the storage systems. Raises KubeError.
+    """Read the bound and the retained volumes, and the storage systems. Raises KubeError.
 
     Ephemeral volumes are left out, because they are deleted with their pod anyway. Recognizing them takes a list of all
     claims. If everything is accounted for, that request is skipped, and the inventory is empty.
@@ -85,8 +95,9 @@ def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None)
 
 
 def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
-    """Return each bound PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
-    volumes = [volume for volume in reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume) if volume.is_bound]
+    """Return each bound or retained PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
+    volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+    volumes = [volume for volume in volumes if volume.is_bound or volume.is_retained]
     if not volumes:
         return []
 
@@ -100,14 +111,28 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
         ceph_locations = _read_ceph_locations(reader)
     volume_nodes = nodes_by_volume(reader, volumes, nodes)
     node_names = {node.name for node in nodes}
+    needs_classes = any(volume.source.driver in COUNTED_BY_CLASS for volume in volumes)
+    storage_classes = _read_storage_classes(reader) if needs_classes else {}
+    bound_claims = {volume.claim_key for volume in volumes if volume.is_bound}
 
     bound_volumes = []
     for volume in volumes:
         backend = identify_backend(volume.source, node_addresses, ceph_locations)
         data_nodes = frozenset(volume_nodes[volume.name])
         is_on_existing_node = not data_nodes.isdisjoint(node_names)
-        bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_on_existing_node))
+        replicas = count_replicas(volume, storage_classes)
+        is_superseded = volume.is_retained and volume.claim_key in bound_claims
+        bound_volumes.append(BoundVolume(volume, backend, data_nodes, is_on_existing_node, replicas, is_superseded))
     return bound_volumes
+
+
+def _read_storage_classes(reader: Client) -> dict[str, Object] | None:
+    """Return the StorageClasses by name, or None for an account of an earlier release, which may not list them."""
+    try:
+        storage_classes = reader.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, dict)
+    except Forbidden:
+        return None
+    return {get_str(item, "metadata", "name"): item for item in storage_classes}
 
 
 def _read_ceph_locations(reader: Client) -> CephLocations:

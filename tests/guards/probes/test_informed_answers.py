@@ -105,7 +105,7 @@ def test_pattern_for_drivers_waives_no_claim(world):
         (LONGHORN, "numberOfReplicas", "1", "2"),
         (LONGHORN, "dataLocality", "strict-local", "best-effort"),
         ("io.openebs.csi-mayastor", "repl", "1", "3"),
-        (LINSTOR, f"{LINSTOR}/placementCount", "1", "2"),
+        ("lvm.hwameistor.io", "replicaNumber", "1", "2"),
         ("csi.example.org", "replicaCount", "1", "10"),
     ],
 )

@@ -38,6 +38,14 @@ def csi(driver, **attributes):
     return {"csi": {"driver": driver, "volumeAttributes": attributes}}
 
 
+def linstor(world, name="replicated", **parameters):
+    """Return a volume with the attributes that linstor-csi writes. None is a count, which only its class has."""
+    attributes = {"uses-volume-context": "true", "mount-options": "", "post-mount-xfs-opts": ""}
+    attributes["remote-access-policy"] = "true"
+    source = csi(LINSTOR, **{f"{LINSTOR}/{key}": value for key, value in attributes.items()})
+    return source | world.storage_class(name, LINSTOR, {f"{LINSTOR}/{key}": value for key, value in parameters.items()})
+
+
 def check(name="copies", pool=""):
     return Check(name, 60, PrometheusCheck("https://prometheus.test", "up"), pool)
 
@@ -83,9 +91,9 @@ def test_an_unknown_driver_holds_a_new_config_until_it_has_a_line_and_only_warns
     assert [note.key for note in unchecked_preconditions(earlier)] == ["warning"]
 
 
-def test_external_released_and_ephemeral_volumes_need_no_line(world):
+def test_external_reclaimed_and_ephemeral_volumes_need_no_line(world):
     world.claim("cloud", csi("ebs.csi.aws.com"))
-    world.claim("old", csi(LONGHORN))
+    world.claim("old", csi(LONGHORN) | {"persistentVolumeReclaimPolicy": "Delete"})
     world.objects[VOLUMES, "pv-old"]["status"]["phase"] = "Released"
     pod = {"apiVersion": "v1", "kind": "Pod", "name": "job", "uid": "1", "controller": True}
     world.claim("scratch", csi(LONGHORN), {"ownerReferences": [pod]})
@@ -123,7 +131,7 @@ def test_a_remediation_deletes_no_machine(world):
     ids=str,
 )
 def test_only_a_users_check_on_the_pool_excuses_an_earlier_config_and_none_a_new_one(world, existing, is_held):
-    world.claim("data", csi(LINSTOR))
+    world.claim("data", linstor(world, placementCount="2"))
     assert bool(waits(checks=encode_checks([existing]))) == is_held
     assert waits(checks=encode_checks([existing]), **ALL)
 
@@ -138,7 +146,7 @@ def test_a_later_pool_without_a_check_holds_the_first_pool(world):
     ("existing", "is_held"), [(check(), False), (check("other"), True), (check(pool="workers/w"), True)], ids=str
 )
 def test_a_line_counts_only_if_its_check_holds_every_pool(world, existing, is_held):
-    world.claim("data", csi(LINSTOR))
+    world.claim("data", linstor(world, placementCount="2"))
     assert bool(waits(VolumeDeclaration(LINSTOR, check="copies"), checks=encode_checks([existing]), **ALL)) == is_held
 
 
@@ -317,8 +325,8 @@ def test_a_replicated_volume_with_an_outdated_affinity_holds_an_earlier_config_t
     assert waits() == [f"{RULE}/{LINSTOR}"]
 
 
-def test_a_single_replica_holds_the_machine_of_its_deleted_node_although_its_system_only_warns(world):
-    world.claim("data", csi(LINSTOR) | on("node-w-1"))
+def test_a_pinned_volume_holds_the_machine_of_its_deleted_node_although_its_system_only_warns(world):
+    world.claim("data", linstor(world, placementCount="2") | on("node-w-1"))
     world.wipe("node-w-1")
     assert waits(checks=encode_checks([check()])) == ["local-volume/db/data"]
 

@@ -86,7 +86,7 @@ def test_paths_without_affinity_are_found_in_any_number_of_namespaces() -> None:
 
 
 def test_identity_and_source_of_a_volume_are_read() -> None:
-    attributes = {"server": "nas", "clusterID": "ceph", "example.org/a/placementCount": "1"}
+    attributes = {"server": "nas", "clusterID": "ceph", "example.org/repl": "1"}
     csi = {"driver": "any", "volumeAttributes": attributes, "nodeStageSecretRef": {"namespace": "rook"}}
     world = World([])
     world.claim("data", {"csi": csi})

@@ -19,6 +19,7 @@ from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import (
     DISRUPTION_BUDGET_ACCESS,
     EXTERNAL_CEPH_ACCESS,
+    STORAGE_CLASS_ACCESS,
     STORAGE_SYSTEM_ACCESS,
     AccessRule,
 )
@@ -68,6 +69,11 @@ class World:
         """Add a claim and its volume, which is named `pv-NAME`."""
         reference = self.add(CLAIMS, name, namespace, head)["metadata"]
         self.add(VOLUMES, f"pv-{name}", spec=spec | {"claimRef": dict(reference)}, status={"phase": "Bound"})
+
+    def storage_class(self, name: str, driver: str, parameters: Object, head: Object | None = None) -> Object:
+        """Add a StorageClass, and return the field with which a volume names it."""
+        self.add("storageclasses", name, head=head, provisioner=driver, parameters=parameters)
+        return {"storageClassName": name}
 
     def cluster(self, *nodes: str, name: str = "pg") -> "World":
         """Add a healthy Cluster with an instance on each Node. The first is its primary. A single one has no budget."""
@@ -173,9 +179,13 @@ class Account:
         return timedelta(0)
 
 
-def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    reader = world.account(
-        (*profile(KEPT).read_access_rules, *DISRUPTION_BUDGET_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)
+def serve(world: World, monkeypatch: pytest.MonkeyPatch, *, may_list_classes: bool = True) -> World:
+    grants = (
+        *profile(KEPT).read_access_rules,
+        *DISRUPTION_BUDGET_ACCESS,
+        *EXTERNAL_CEPH_ACCESS,
+        *STORAGE_SYSTEM_ACCESS,
     )
+    reader = world.account((*grants, *STORAGE_CLASS_ACCESS) if may_list_classes else grants)
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

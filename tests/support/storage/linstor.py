@@ -11,6 +11,7 @@ from typing import Any
 Json = dict[str, Any]
 
 NAMESPACE = "piraeus-datastore"
+DRIVER = "linstor.csi.linbit.com"
 SECRET = "secret-that-no-message-may-quote"
 """It appears wherever a real response can hold a secret."""
 PRE_DRAIN = "pre-drain.delete.hook.machine.cluster.x-k8s.io/linstor-prepare-for-drain"
@@ -322,10 +323,13 @@ class Linstor:
     def persistent_volumes(self) -> list[Json]:
         objects = []
         for name, volume in self.volumes.items():
+            context = {"uses-volume-context": "true", "mount-options": "", "post-mount-xfs-opts": ""}
+            context["remote-access-policy"] = str(volume.drbd).lower()
+            source = {"driver": DRIVER, "volumeHandle": f"pvc-{name}{volume.handle_suffix}"}
             spec = {
                 "capacity": {"storage": "1Gi"},
                 "accessModes": ["ReadWriteOnce"],
-                "csi": {"driver": "linstor.csi.linbit.com", "volumeHandle": f"pvc-{name}{volume.handle_suffix}"},
+                "csi": source | {"volumeAttributes": {f"{DRIVER}/{key}": value for key, value in context.items()}},
                 "storageClassName": f"class-{name}",
                 "claimRef": {"namespace": "apps", "name": name},
             }

@@ -1,0 +1,198 @@
+"""Last copies that a bound PersistentVolume does not show: a count that only the class has, and Released volumes."""
+
+import pytest
+
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
+from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.workload_access import LOCAL_VOLUME_ACCESS, STORAGE_CLASS_ACCESS
+from guards.storage.unguarded.policy import VolumePolicy
+from guards.storage.unguarded.reading import read_unguarded
+from tests.guards.probes.test_informed_answers import CHECKED, FAST, advice, last_waiver
+from tests.guards.probes.test_unguarded import ALL, LINSTOR, LOCAL, LONGHORN, RULE, check, csi, linstor, waits
+from tests.guards.probes.test_unguarded import world as world
+from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, on, serve
+from workflows import Site
+from workflows.connect.accounts import required_accounts
+from workflows.connect.volumes import survey_volumes
+
+OF_LINSTOR, OF_CLASS = VolumeDeclaration(LINSTOR, check="copies"), VolumeDeclaration(None, "fast", check="copies")
+SINGLE, UNKNOWN = [f"{RULE}/fast/single-replica"], [f"{RULE}/fast/replica-count"]
+DECKHOUSE = "replicated.csi.storage.deckhouse.io"
+LOCAL_PATH = {"hostPath": {"path": "/var/mnt/photos"}} | FAST
+
+
+@pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
+@pytest.mark.parametrize(
+    ("parameters", "expected"),
+    [
+        ({}, SINGLE),
+        ({"placementCount": "1"}, SINGLE),
+        ({"autoplace": ""}, SINGLE),
+        ({"placementCount": "3", "layerList": "storage"}, SINGLE),
+        ({"placementCount": "3", "placementPolicy": "Balanced"}, SINGLE),
+        ({"placementCount": "3", "nodeList": "node-w-1"}, UNKNOWN),
+        ({"resourceGroup": "mine"}, UNKNOWN),
+        ({"placementCount": "2"}, []),
+    ],
+    ids=str,
+)
+def test_class_gives_the_replicas_of_a_linstor_volume(world, parameters, expected, state):
+    world.claim("data", linstor(world, "fast", **parameters))
+    assert waits(OF_LINSTOR, **CHECKED, **state) == expected
+    assert waits(OF_LINSTOR, OF_CLASS, **CHECKED, **state) == []
+
+
+@pytest.mark.parametrize(
+    ("driver", "key"),
+    [
+        ("cstor.csi.openebs.io", "replicaCount"),
+        ("pxd.portworx.com", "repl"),
+        (DECKHOUSE, f"{DECKHOUSE}/placementCount"),
+    ],
+)
+def test_class_gives_the_replicas_of_other_drivers_that_do_not_copy_it(world, driver, key):
+    for parameters, expected in (({key: "1"}, SINGLE), ({}, UNKNOWN), ({key: "2"}, [])):
+        world.claim("data", csi(driver) | world.storage_class("fast", driver, parameters))
+        assert waits(VolumeDeclaration(driver, check="copies"), **CHECKED) == expected
+
+
+def test_mayastor_has_one_replica_by_default(world):
+    world.claim("data", csi("io.openebs.csi-mayastor", protocol="nvmf") | FAST)
+    assert waits(VolumeDeclaration("io.openebs.csi-mayastor", check="copies"), **CHECKED) == SINGLE
+
+
+def test_check_without_a_line_guards_no_single_replica_of_linstor(world):
+    world.claim("data", linstor(world, "fast"))
+    assert waits(**CHECKED) == [f"{RULE}/{LINSTOR}"]
+
+
+@pytest.mark.parametrize(("year", "expected"), [(2024, []), (2026, UNKNOWN)])
+def test_class_that_was_created_again_says_nothing_about_older_volumes(world, year, expected):
+    world.claim("data", linstor(world, "fast", placementCount="2"))
+    world.objects[VOLUMES, "pv-data"]["metadata"]["creationTimestamp"] = "2025-01-01T00:00:00Z"
+    world.objects["storageclasses", "fast"]["metadata"]["creationTimestamp"] = f"{year}-01-01T00:00:00Z"
+    assert waits(OF_LINSTOR, **CHECKED) == expected
+
+
+def test_waiver_for_an_unknown_count_does_not_cover_a_known_single_replica(world):
+    world.claim("data", csi(LINSTOR) | FAST)
+    assert UNKNOWN[0] in advice(OF_LINSTOR, **CHECKED)
+    assert waits(OF_LINSTOR, waive=UNKNOWN[0], **CHECKED) == []
+    world.storage_class("fast", LINSTOR, {})
+    assert waits(OF_LINSTOR, waive=UNKNOWN[0], **CHECKED) == SINGLE
+
+
+def test_reader_without_the_right_holds_only_that_drivers_volumes_and_names_connect(world, monkeypatch):
+    serve(world, monkeypatch, may_list_classes=False)
+    lines = (OF_LINSTOR, VolumeDeclaration(LONGHORN, check="copies"))
+    world.claim("other", csi(LONGHORN, numberOfReplicas="3"))
+    assert waits(*lines, **CHECKED, **ALL) == []
+    world.claim("data", linstor(world, "fast", placementCount="2"))
+    assert waits(*lines, **CHECKED, **ALL) == UNKNOWN
+    assert "capi-rollout connect" in advice(*lines, **CHECKED)
+    assert "capi-rollout connect" in advice(**CHECKED)
+    assert waits(*lines, OF_CLASS, **CHECKED, **ALL) == []
+
+
+def test_doctor_asks_for_the_right_that_connect_grants(world):
+    kinds = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    config = {"image": {"name": "example.org/guards", "tag": "1"}, "enforce": True}
+    config |= {"preconditions": {"localVolumes": True}, "clusters": [{"name": "lab", "infrastructure": kinds}]}
+    site = Site.model_validate(config)
+    grants = set(required_accounts(site, site.clusters[0])[0].grants)
+    policy = VolumePolicy(guards_local_volumes=True, declarations=(OF_LINSTOR,), user_checks=(check(),))
+    world.claim("data", linstor(world, placementCount="2"))
+
+    assert survey_volumes(world.account(grants), policy, ["workers"]).questions == ()
+    (question,) = survey_volumes(world.account(grants - set(STORAGE_CLASS_ACCESS)), policy, ["workers"]).questions
+    assert question.blocks_runs
+    assert "connect" in question.remedies[0].text
+
+
+def release(world, claim, spec, policy="Retain", phase="Released"):
+    """Add a volume named `old-CLAIM`, whose claim has been deleted."""
+    reference = {"namespace": "db", "name": claim, "uid": "deleted"}
+    spec = spec | {"persistentVolumeReclaimPolicy": policy, "claimRef": reference}
+    return world.add(VOLUMES, f"old-{claim}", spec=spec, status={"phase": phase})
+
+
+@pytest.mark.parametrize("phase", ["Released", "Failed"])
+@pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
+@pytest.mark.parametrize("source", [LOCAL_PATH, csi("topolvm.io") | FAST], ids=["local-path", "TopoLVM"])
+def test_retained_volume_holds_until_it_is_deleted_waived_or_disposable(world, source, state, phase):
+    volume = release(world, "photos", source | on("node-w-1"), phase=phase)
+    text = advice(**state)
+    assert "Released" in text
+    assert "kubectl delete persistentvolume old-photos" in text
+    assert "check" not in text
+    assert waits(waive=last_waiver(text), **state) == []
+    assert waits(VolumeDeclaration(None, "fast", Data.DISPOSABLE), **state) == []
+    volume["metadata"]["deletionTimestamp"] = "2026-06-01T00:00:00Z"
+    assert waits(**state) == []
+
+
+@pytest.mark.parametrize(
+    ("source", "policy"),
+    [
+        (LOCAL_PATH | on("node-w-1"), "Delete"),
+        (LOCAL_PATH | on("node-cp-1"), "Retain"),
+        (LOCAL_PATH | on("replaced-long-ago"), "Retain"),
+        (csi("ebs.csi.aws.com"), "Retain"),
+    ],
+    ids=["not retained", "on a machine that stays", "left over", "external"],
+)
+def test_released_volume_without_data_on_a_machine_that_would_go_holds_nothing(world, source, policy):
+    release(world, "photos", source, policy)
+    assert waits(**ALL) == []
+
+
+def test_retained_volume_holds_the_machine_that_has_lost_its_node(world):
+    release(world, "photos", LOCAL_PATH | on("node-w-1"))
+    world.wipe("node-w-1")
+    assert waits(**ALL) == ["local-volume/db/photos"]
+
+
+def test_retained_path_is_not_placed_by_the_pod_of_a_new_claim(world):
+    release(world, "photos", LOCAL_PATH)
+    mounts = [{"persistentVolumeClaim": {"claimName": "photos"}}]
+    world.add("pods", "app", "db", spec={"nodeName": "node-cp-1", "volumes": mounts})
+    assert waits(**ALL) == [f"{RULE}/fast/released"]
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [
+        (LOCAL | on("node-w-1"), ["local-volume/db/log"]),
+        (csi("csi.example.org") | FAST | on("node-w-1"), ["local-volume/db/log"]),
+        (csi(LONGHORN, numberOfReplicas="1") | FAST, [f"{RULE}/fast/released"]),
+        (csi(LONGHORN, numberOfReplicas="3") | FAST, []),
+    ],
+    ids=["local", "pinned", "one replica", "three replicas"],
+)
+def test_check_of_an_application_does_not_guard_the_only_copy_of_a_retained_volume(world, source, expected):
+    release(world, "log", source)
+    assert waits(OF_CLASS, **CHECKED, **ALL) == expected
+
+
+def test_retained_volume_of_a_storage_system_needs_its_entry(world):
+    release(world, "photos", csi(LONGHORN, numberOfReplicas="3"))
+    release(world, "pinned", csi(LONGHORN, dataLocality="strict-local") | on("node-w-3"))
+    assert waits() == [f"{RULE}/{LONGHORN}"]
+    entry = StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
+    policy = VolumePolicy(guards_all_volumes=True, storage_entries=(entry,))
+    result = read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy)
+    assert (result.questions, result.local_volumes) == ((), ())
+
+
+def test_waiver_for_a_retained_volume_does_not_give_up_the_new_claim_of_that_name(world):
+    release(world, "photos", LOCAL_PATH | on("node-w-1"))
+    world.claim("photos", LOCAL_PATH | on("node-w-1"))
+    assert waits() == ["local-volume/db/photos", "local-volume/db/photos/old-photos"]
+    assert waits(waive="local-volume/db/photos/old-photos") == ["local-volume/db/photos"]
+
+
+def test_database_entry_does_not_cover_the_retained_volume_of_an_earlier_instance(world):
+    world.cluster("node-w-2", "node-w-3")
+    world.add(CLAIMS, "pg-3", "db", world.owned("pg-3"))
+    release(world, "pg-3", LOCAL | on("node-w-1"))
+    assert waits(storage=encode_storage([KEPT])) == ["local-volume/db/pg-3"]
