@@ -32,6 +32,7 @@ _MISSING_DISK_ERROR = re.compile(
     r"either install disk or diskSelector should be defined|install instructions are required.*"
 )
 _ERROR_COUNT_HEADING = re.compile(r"\d+ errors? occurred:$")
+_WARNING_LINE = re.compile(r"^WARNING: .*\n?", re.MULTILINE)
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
 
@@ -159,7 +160,7 @@ class Talosctl:
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
 
         has_crashed = process.returncode not in (_EXIT_VALID, _EXIT_INVALID)
-        if has_crashed or _FILE_ERROR.match(process.stderr):
+        if has_crashed or _FILE_ERROR.match(_error_output(process)):
             # Leave talosctl's output out of the message, because it can quote a secret from a patch.
             raise TalosctlUnavailable(
                 f"talosctl ended with code {process.returncode} and no verdict; check its memory and temporary "
@@ -206,7 +207,9 @@ class Talosctl:
 
 
 def _error_output(process: subprocess.CompletedProcess[str]) -> str:
-    return process.stderr.strip() or process.stdout.strip() or f"exit code {process.returncode}"
+    """Return why talosctl has failed. The warnings that it prints first are left out, because Talos accepts them."""
+    errors = _WARNING_LINE.sub("", process.stderr)
+    return errors.strip() or process.stdout.strip() or f"exit code {process.returncode}"
 
 
 def _without_disk_errors(message: str) -> str:

@@ -56,12 +56,21 @@ HEALTHY = {
         ("remove", "/machine/network/hostname", None), hostname={"source": "MachineName"}
     ),
     "hostname as a document": {"talosVersion": "v1.12.1", "hostname": {"source": "MachineName"}},
+    "a bond that causes warnings, and no disk": strategic(
+        "{apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eth0, eth1], bondMode: 802.3ad}",
+        talosVersion="v1.12",
+    ),
     "a newer talosVersion": strategic(FINE, talosVersion="v1.13", generateType="join"),
 }
 INVALID = {
     "strategicPatches[1]: unknown key machine.instal;": strategic(FINE, f"machine: {{instal: {{{PLANTED}: a}}}}", FINE),
     "unknown key machine.network.interfaces.dchp;": strategic(
         f"machine: {{network: {{interfaces: [{{interface: a}}, {{dchp: {PLANTED}}}]}}}}"
+    ),
+    "rejects strategicPatches[0]": strategic(  # a later patch that only adds warnings is not to blame
+        f"machine: {{kubelet: {{nodeIP: {{validSubnets: [{PLANTED}]}}}}}}",
+        "{apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eth0, eth1], bondMode: 802.3ad}",
+        talosVersion="v1.12",
     ),
     "unknown key machine.*;": strategic(f"machine: {{token: a,{PLANTED}}}"),
     "unknown key cluster.*;": strategic(f"cluster: {{token:{PLANTED}: a}}"),
