@@ -11,6 +11,7 @@ argo-defaults:
   do: Change the named setting in the controller's ConfigMap.
 argo-events:
   means: Argo Events, which starts a run when a control plane changes, is ready and has a [supported version](install.md#requirements).
+    A minor release that is newer than the tested one gets a warning.
   do: Install or upgrade it. Or set `events.enabled` to `false`, and submit runs yourself.
 argo-instance:
   means: The installed WorkflowTemplate, Sensor and CronWorkflow have the instance ID from `argo.instanceID`. Argo ignores objects with
@@ -21,7 +22,8 @@ argo-workflows:
     `argo.instanceID`. A minor release that is newer than the tested ones gets a warning.
   do: Correct those two keys. If Argo is too old, [upgrade it](migrating.md#upgrade-the-controllers).
 cluster-api:
-  means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements).
+  means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements). A minor release that is newer than
+    the tested one gets a warning.
   do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
 backstop:
   means: The [backstop](install.md#unattended-operation) checks the clusters between runs. It is recommended, and not required.
@@ -109,7 +111,7 @@ sync-period:
   do: Install again, or set the flag where you manage the controllers.
 talos-providers:
   means: With Talos, the installed providers serve the API version that `controlPlaneProvider` needs. `preconditions.talosctl` is not newer
-    than the Talos release that the bootstrap provider is built on.
+    than the Talos release that the bootstrap provider is built on. An unknown release of that provider gets a warning.
   do: Correct `controlPlaneProvider`, or the tag of `preconditions.talosctl`.
 template:
   means: The installed WorkflowTemplate and its ConfigMaps match your `rollout.yaml` and this release. Each template that a hook names in

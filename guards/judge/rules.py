@@ -29,12 +29,18 @@ COMPARISON_RULES = (
 )
 """The rules that can find more if they know the pool before the change."""
 
+TABLE_RULES = (
+    Rule(on_each_server(removed_flag), precondition_id="removed-flag"),
+    Rule(on_each_server(talos_support.unknown_talos), precondition_id="talos-config", verify_id="talos-version"),
+)
+"""The rules that report a version which this release does not know as not checked. No command may drop that."""
+
 RULES: tuple[Rule, ...] = (
     *COMPARISON_RULES,
     Rule(versions.version_format, precondition_id="version-skew"),
     Rule(versions.image_of_another_version, precondition_id="version-skew"),
     Rule(kubeadm.commands_of_another_version, precondition_id="version-skew"),
-    Rule(on_each_server(removed_flag), precondition_id="removed-flag"),
+    *TABLE_RULES,
     Rule(on_each_server(versions.pinned_component), precondition_id="talos-config", verify_id="talos-version"),
     Rule(talos_versions.talos_version_format, precondition_id="talos-config", verify_id="talos-version"),
     Rule(on_each_server(talos_support.kubernetes_too_old), precondition_id="talos-config", verify_id="talos-version"),

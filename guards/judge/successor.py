@@ -155,6 +155,8 @@ class Successor:
     """The Cluster's `spec.clusterNetwork`."""
     control_plane_provider: str = ""
     """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
+    talos_provider_releases: frozenset[str] = frozenset()
+    """The releases of the Talos bootstrap provider that were found, such as `0.6.12`. Normally there is one."""
     provider_talos_version: MinorVersion | None = None
     """The Talos version that the installed bootstrap provider is built on."""
     kubeadm_provider_version: str = ""

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import format_minor_version
+from guards.judge.talos.generation import declared_talos_version, resolve_talos_version, talosctl_version
+from guards.judge.talos.releases import TALOS_BY_PROVIDER_RELEASE, TESTED_TALOS, format_minor_version
 from guards.judge.talos_images import image_tag, kubernetes_images
 from guards.judge.talos_version_sources import (
     KUBERNETES_RANGE_BY_TALOS,
@@ -39,13 +40,13 @@ def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
     if running and declared and running.version < declared.version:
         # The machine runs an older Talos than declared, which may still support this Kubernetes.
         declared = replace(declared, is_certain=False)
-    candidates = [talos for talos in (running, declared) if talos]
+    candidates = [talos for talos in (running, declared) if talos and talos.version in KUBERNETES_RANGE_BY_TALOS]
     candidates.sort(key=lambda talos: not talos.is_certain)  # only one is reported, so an error goes before a warning
 
     for kubernetes in _kubernetes_versions(successor):
         for talos in candidates:
-            oldest = _oldest_kubernetes(talos.version)
-            if oldest and kubernetes.version < oldest:
+            oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos.version]
+            if kubernetes.version < oldest:
                 text = (
                     f"{kubernetes.description}, must be {format_minor_version(oldest)} or newer "
                     f"for {talos.description}; correct either in git"
@@ -80,6 +81,39 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
             yield _make_finding(successor, talos, kubernetes, text)
 
 
+def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
+    """Report as not checked each version of Talos or its bootstrap provider that the other rules' tables lack."""
+    config = successor.talos_config
+    if config is None:
+        return
+
+    subjects = []
+    for release in sorted(successor.talos_provider_releases - TALOS_BY_PROVIDER_RELEASE.keys()):
+        subjects.append(
+            f"the Talos on which the bootstrap provider {release[:MAX_QUOTED_VERSION_CHARS]} is built, "
+            "and whether the machines can read what it generates; read its release notes"
+        )
+
+    talos = find_running_talos(successor) or find_declared_talos(successor)
+    if talos and talos.version not in KUBERNETES_RANGE_BY_TALOS:
+        oldest, newest = min(KUBERNETES_RANGE_BY_TALOS), max(KUBERNETES_RANGE_BY_TALOS)
+        subjects.append(
+            f"which Kubernetes versions Talos {format_minor_version(talos.version)} supports; this release knows "
+            f"Talos {format_minor_version(oldest)} to {format_minor_version(newest)}, so read its support matrix"
+        )
+
+    target = declared_talos_version(successor) or resolve_talos_version(successor, config)
+    if target and target > max(TESTED_TALOS, talosctl_version(successor) or TESTED_TALOS):
+        version = format_minor_version(target)
+        subjects.append(
+            f"the keys and generated documents of a configuration for Talos {version}; this release knows them up to "
+            f"{format_minor_version(TESTED_TALOS)}, so validate it with talosctl {version}"
+        )
+
+    for subject in subjects:
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, subject)
+
+
 def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
     images = kubernetes_images(successor)
@@ -102,17 +136,6 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
                 config_object=required.config_object,
                 yaml_node=required.yaml_node,
             )
-
-
-def _oldest_kubernetes(talos: MinorVersion) -> MinorVersion | None:
-    """Return the oldest Kubernetes that a Talos supports, or None if that Talos predates the table."""
-    # The minimum of the newest known Talos also applies to all later ones.
-    newest_known_talos = max(KUBERNETES_RANGE_BY_TALOS)
-    talos = min(talos, newest_known_talos)
-    if talos not in KUBERNETES_RANGE_BY_TALOS:
-        return None
-    oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos]
-    return oldest
 
 
 def _make_finding(successor: Successor, talos: TalosVersion, kubernetes: _KubernetesVersion, text: str) -> RuleFinding:

@@ -43,12 +43,13 @@ KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]]
     (1, 12): ((1, 30), (1, 35)),
     (1, 13): ((1, 31), (1, 36)),
     (1, 14): ((1, 32), (1, 37)),
+    (1, 15): ((1, 33), (1, 38)),
 }
 """The oldest and newest supported Kubernetes version for each Talos minor version.
 
 Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
 """
-_TALOS_RELEASE_TAG = re.compile(r"v1\.\d+\.\d")
+_TALOS_RELEASE_TAG = re.compile(r"v\d+\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""
 _INITRD_VERSION = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
@@ -154,6 +155,8 @@ def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> Ta
     if version is None or not _TALOS_RELEASE_TAG.match(tag):
         return None
     is_official = bool(_OFFICIAL_INSTALLER.search(installer.image.display_name))
+    if version[0] != 1 and not is_official:
+        return None  # the image has numbers of its own
     is_certain = runs_installer and installer.config_object.is_certain and is_official
     return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.yaml_node)}", is_certain)
 

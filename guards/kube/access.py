@@ -69,8 +69,8 @@ EVENT = Kind("Event", EVENTS_GROUP, "events", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
 CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
-# Where the Talos bootstrap provider's manifests put its Deployment.
-TALOS_PROVIDER_NAMESPACE = "cabpt-system"
+# Where clusterctl and the Cluster API Operator's chart put the Talos bootstrap provider's Deployment.
+TALOS_PROVIDER_NAMESPACES = ("cabpt-system", "talos-bootstrap-system")
 TALOS_PROVIDER_NAME = "cabpt-controller-manager"
 ENDPOINT_SLICE = Kind("EndpointSlice", "discovery.k8s.io", "endpointslices", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE_GROUP, "rolloutpermits", ("v1alpha1",))

@@ -8,6 +8,7 @@ from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Pool
 from guards.judge.kubeadm import needs_kubelet_binding
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
+from guards.judge.talos.releases import find_provider_talos
 from guards.kube.access import CLUSTER
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.fields import get_dict
@@ -39,10 +40,10 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
     sidero = read_sidero_inputs(context, pool, infrastructure, capabilities, is_talos=is_talos)
 
     network = None
-    provider_talos_version = None
+    provider_releases: frozenset[str] = frozenset()
     if capabilities.get_talosctl and is_talos:
         network = _read_network(context)
-        provider_talos_version = context.read_once(talos_inputs.read_provider_talos_version)
+        provider_releases = context.read_once(talos_inputs.read_provider_releases)
 
     oldest_version = _find_oldest_version(context, pool)
     return Successor(
@@ -57,7 +58,8 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         candidate_servers=sidero.servers,
         environments=sidero.environments,
         cluster_network=network,
-        provider_talos_version=provider_talos_version,
+        talos_provider_releases=provider_releases,
+        provider_talos_version=find_provider_talos(provider_releases),
         control_plane_provider=context.parameters.control_plane_provider,
         kubeadm_provider_version=_read_kubeadm_provider(context, pool, bootstrap_kind, oldest_version),
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),

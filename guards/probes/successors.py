@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.findings import Rule, RuleLevel
-from guards.judge.rules import GATE_VERSION_RULES, RULES, judge
+from guards.judge.rules import GATE_VERSION_RULES, RULES, TABLE_RULES, judge
 from guards.judge.successor import Capabilities, Successor
 from guards.kube.errors import KubeError, Unauthenticated, VersionRegressed
 from guards.probes.context import ProbeContext
@@ -32,9 +32,11 @@ def check_templates(context: ProbeContext, pool: Pool) -> Iterator[PreconditionO
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return
 
-    for outcome in evaluate_rules(pool, successor, CONFIGURATION_RULES):
+    yield from evaluate_rules(pool, successor, TABLE_RULES)
+    other_rules = [rule for rule in CONFIGURATION_RULES if rule not in TABLE_RULES]
+    for outcome in evaluate_rules(pool, successor, other_rules):
         # The remaining outcomes would only tell the user that talosctl is off.
-        if outcome.status is Status.FAILED or outcome.is_warning or outcome.rule == "removed-flag":
+        if outcome.status is Status.FAILED or outcome.is_warning:
             yield outcome
 
 

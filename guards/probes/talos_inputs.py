@@ -6,17 +6,18 @@ provider determines what is generated. If the caller may not read these objects,
 """
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 
 from guards.core.model import Pool
 from guards.judge.successor import NO_LOCATION, SERVER_KEYS, ConfigObject
-from guards.judge.talos.releases import provider_image_talos_version
+from guards.judge.talos.releases import find_provider_releases
 from guards.kube.access import (
     CLUSTER_WIDE,
     INFRA_GROUP,
     SIDERO_GROUP,
     TALOS_PROVIDER,
     TALOS_PROVIDER_NAME,
-    TALOS_PROVIDER_NAMESPACE,
+    TALOS_PROVIDER_NAMESPACES,
 )
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import get_bool, get_dict, get_list, get_str, get_str_list, is_deleting
@@ -24,7 +25,6 @@ from guards.kube.ports import Object
 from guards.probes.consumers import owner_machine_name
 from guards.probes.context import ProbeContext
 from guards.shared.located import to_node
-from guards.talos.versions import MinorVersion
 
 _PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=bootstrap-talos"
 
@@ -109,28 +109,25 @@ def read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     return environments
 
 
-def read_provider_talos_version(context: ProbeContext) -> MinorVersion | None:
-    """Return the Talos version that the bootstrap provider is built on, by the tag of its image."""
+def read_provider_releases(context: ProbeContext) -> frozenset[str]:
+    """Return the release of the bootstrap provider, by the tag of its image."""
     try:
         deployments = _read_provider_deployments(context)
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
-        return None
+        return frozenset()
 
     containers = []
     for deployment in deployments:
         containers += get_list(deployment, "spec", "template", "spec", "containers")
-    versions = {provider_image_talos_version(get_str(container, "image")) for container in containers}
-    versions.discard(None)
-    if len(versions) != 1:
-        return None  # no image is recognized, or the images disagree
-    return versions.pop()
+    return find_provider_releases(get_str(container, "image") for container in containers)
 
 
 def _read_provider_deployments(context: ProbeContext) -> list[Object]:
-    """Return the bootstrap provider's Deployment from its default namespace, or else search all namespaces."""
-    try:
-        return [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
-    except NotFound:  # a run may not search all namespaces, but a user of `plan` may be allowed to
-        return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _PROVIDER_SELECTOR, lambda item: item))
+    """Return the bootstrap provider's Deployment from one of its usual namespaces, or else search all namespaces."""
+    for namespace in TALOS_PROVIDER_NAMESPACES:
+        with suppress(NotFound):
+            return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
+    # A run may not search all namespaces, but a user of `plan` may be allowed to.
+    return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _PROVIDER_SELECTOR, lambda item: item))

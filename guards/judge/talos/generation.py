@@ -44,8 +44,14 @@ def resolve_talos_version(successor: Successor, config: ConfigObject) -> MinorVe
         return provider
     if successor.capabilities.get_talosctl is None:
         return TESTED_TALOS if successor.capabilities.assumes_tested_provider else None
+    return talosctl_version(successor)
+
+
+def talosctl_version(successor: Successor) -> MinorVersion | None:
+    """Return the version of the command's talosctl, or None if it has none that works."""
+    get_talosctl = successor.capabilities.get_talosctl
     try:
-        return parse_minor_version(successor.capabilities.get_talosctl().version)
+        return parse_minor_version(get_talosctl().version) if get_talosctl else None
     except TalosctlUnavailable:
         return None
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents
-from guards.judge.talos.releases import TESTED_TALOS
+from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
 from guards.judge.talos.rendering import (
     RenderedConfig,
     render_config,
@@ -26,14 +26,23 @@ _NO_DISK = "no patch sets machine.install.disk or diskSelector"
 def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     """Report a pool, or single Servers of it, for which no patch sets an install disk."""
     config = successor.talos_config
-    template = successor.infrastructure
     pool_rendering = render_config(successor)
     if config is None or not pool_rendering.is_exact:  # a patch that was not understood may set the disk
         return
-    talos_version = pool_rendering.target_talos_version or TESTED_TALOS
-    if talos_version > TESTED_TALOS:  # a newer Talos may take its disk from another setting
-        return
 
+    findings = list(_find_missing_disks(successor, config, pool_rendering))
+    talos_version = pool_rendering.target_talos_version or TESTED_TALOS
+    if findings and talos_version > TESTED_TALOS:
+        text = f"the install disk, because {_NO_DISK} and Talos {format_minor_version(talos_version)} may need neither"
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
+    else:
+        yield from findings
+
+
+def _find_missing_disks(
+    successor: Successor, config: ConfigObject, pool_rendering: RenderedConfig
+) -> Iterator[RuleFinding]:
+    template = successor.infrastructure
     names_one_server = template is not None and bool(template.spec.text("serverRef", "name"))
     may_select_servers = template is None or names_one_server or template.spec.at("serverClassRef") is not None
 

@@ -55,9 +55,11 @@ def too_new_for_the_provider(successor: Successor, rendering: RenderedConfig) ->
         required_version = format_minor_version(newest.min_talos_version)
         text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {required_version}"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
-    elif uses_default_version and rendering.target_talos_version is None:  # the version to generate for is unknown
+    elif uses_default_version:  # the version to generate for is unknown, or only assumed
         text = f"{_PROVIDER_VERSION_TEXT}, which is the default of talosVersion"
-        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
+        yield RuleFinding(
+            RuleLevel.NOT_CHECKED, config, config.spec, text, unchecked_summary="the default talosVersion"
+        )
 
 
 def _report_unknown_features(features: list[VersionedFeature], provider: MinorVersion) -> Iterator[RuleFinding]:

@@ -1,6 +1,7 @@
 """Tables of the configuration fields and document kinds that each release of Talos and its bootstrap provider knows."""
 
 import re
+from collections.abc import Iterable
 
 from guards.talos.versions import MinorVersion
 
@@ -58,7 +59,7 @@ NEW_KEYS: dict[tuple[str, ...], MinorVersion] = {
 """The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
-_TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
+TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
     "0.6.5": (1, 7),
     "0.6.6": (1, 8),
     "0.6.7": (1, 9),
@@ -67,18 +68,24 @@ _TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
     "0.6.10": (1, 11),
     "0.6.11": (1, 12),
     "0.6.12": (1, 13),
+    "0.6.13": (1, 14),
     "0.7.0-alpha.0": (1, 12),
     "0.7.0-alpha.1": (1, 12),
     "0.7.0-alpha.2": (1, 13),
 }
-"""The Talos version in the go.mod of each release of the bootstrap provider."""
-_PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
+"""The Talos version in the go.mod of each release of the bootstrap provider. For 0.6.13, see its pull request 267."""
+_PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v?([^@]+)(?:@.*)?")
 
 
-def provider_image_talos_version(image: str) -> MinorVersion | None:
-    """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
-    match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
-    return _TALOS_BY_PROVIDER_RELEASE.get(match[1]) if match else None
+def find_provider_releases(images: Iterable[str]) -> frozenset[str]:
+    """Return the release, such as `0.6.12`, in the tag of each image that is the bootstrap provider's."""
+    return frozenset(match[1] for image in images if (match := _PROVIDER_IMAGE_PATTERN.fullmatch(image)))
+
+
+def find_provider_talos(releases: Iterable[str]) -> MinorVersion | None:
+    """Return the Talos version that these releases are built on; None if one is unknown, or they disagree."""
+    versions = {TALOS_BY_PROVIDER_RELEASE.get(release) for release in releases}
+    return versions.pop() if len(versions) == 1 else None
 
 
 def format_minor_version(version: MinorVersion) -> str:

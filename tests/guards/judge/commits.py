@@ -72,6 +72,7 @@ COMMITS = (
     Commit("kubernetes_too_old", talos=strategic(talos="v1.14"), version="v1.31.0", on_control_plane=False),
     Commit("kubernetes_too_new", talos=installer("v1.10.9", "v1.10")),
     Commit("kubernetes_too_new", "warning", strategic(talos="v1.10")),
+    Commit("unknown_talos", "not checked", strategic(talos="v1.14")),
     Commit("talos_older_than_its_configuration", talos=installer("v1.11.5")),
     Commit("installer_beside_the_factory", "warning", installer("v1.12.6") | {"imageFactory": {"bootloader": "grub"}}),
     metal3("os_image", "error", "withdrawn.raw", seen_by=RUN),

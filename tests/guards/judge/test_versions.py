@@ -1,10 +1,12 @@
 """The rules for versions that must agree."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from guards.judge.successor import Capabilities
 from tests.guards.judge.pools import found, installer, levels, part, successor, talos
 
 FACTORY = "factory.talos.dev/metal-installer/" + "a" * 64
@@ -63,6 +65,34 @@ def test_kubernetes_version_needs_three_numbers(version: str, on_talos: str, on_
 def test_talos_must_support_the_kubernetes_version(version: str, config: Any, too_old: str, too_new: str) -> None:
     machine = successor(version, config)
     assert (levels(machine, "kubernetes_too_old"), levels(machine, "kubernetes_too_new")) == (too_old, too_new)
+
+
+@pytest.mark.parametrize(
+    ("version", "config", "refusals", "subjects"),
+    [
+        ("v1.38.0", talos(installer("v1.15.0", FACTORY)), "", []),
+        ("v1.39.0", talos(installer("v1.15.0", FACTORY)), "error", []),
+        ("v1.32.0", talos(installer("v1.15.0", FACTORY)), "error", []),
+        ("v1.45.0", talos(installer("v1.16.0", FACTORY)), "", ["Talos v1.16 supports"]),
+        ("v1.45.0", talos(installer("v2.0.0", FACTORY)), "", ["Talos v2.0 supports"]),
+        ("v1.35.0", talos(installer("v2.0.0", "registry.example/our-os")), "", []),
+        ("v1.35.0", talos(installer("v1.1.2"), contract="v1.1"), "", ["Talos v1.1 supports"]),
+        ("v1.35.0", talos(contract="v1.14"), "", ["configuration for Talos v1.14"]),
+        ("v1.45.0", talos(contract="v1.16"), "", ["Talos v1.16 supports", "configuration for Talos v1.16"]),
+    ],
+)
+def test_talos_that_a_table_lacks_is_not_checked(version: str, config: Any, refusals: str, subjects: list[str]) -> None:
+    machine = successor(version, config)
+    assert levels(machine, "kubernetes_too_old") + levels(machine, "kubernetes_too_new") == refusals
+    for finding, subject in zip(found(machine, "unknown_talos"), subjects, strict=True):
+        assert (finding.level, subject in finding.text) == ("not checked", True)
+
+
+@pytest.mark.parametrize(("version", "level"), [("v1.12.6", "not checked"), ("v1.14.0", "")])
+def test_talosctl_checks_a_newer_configuration_only_if_it_is_as_new(version: str, level: str) -> None:
+    talosctl: Any = SimpleNamespace(version=version)
+    machine = successor(config=talos(contract="v1.14"), capabilities=Capabilities(get_talosctl=lambda: talosctl))
+    assert levels(machine, "unknown_talos") == level
 
 
 def test_the_installer_of_a_server_class_replaces_that_of_the_pool() -> None:

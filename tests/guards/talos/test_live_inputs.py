@@ -12,6 +12,7 @@ from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
+from guards.probes.successors import check_templates
 from tests.support.hosts.permissions import granted, site
 from tests.support.probes.talos_config import Configured, context, evaluated, script
 from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
@@ -32,6 +33,7 @@ class Rack:
     template: Spec = field(default_factory=lambda: {"serverClassRef": {"name": "any"}})
     provider: tuple[str, str] = "cabpt-system", "v0.6.12"
     forbidden: tuple[str, ...] = ()
+    may_list_deployments: bool = True
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.inner, name)
@@ -44,7 +46,7 @@ class Rack:
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         if kind.name != "Deployment":
             return self.inner.get(kind, namespace, name)
-        (found,) = self.list(kind, "", "", lambda item: item)
+        (found,) = self.list(kind, namespace, "", lambda item: item)
         if namespace != self.provider[0]:
             raise NotFound(name)
         return cast("Object", found)
@@ -53,7 +55,8 @@ class Rack:
         def item(name: str, spec: Spec, **more: Any) -> Object:
             return {"metadata": {"name": name}, "spec": spec | self.specs.get(name, {}), **more}
 
-        if kind.name in self.forbidden:
+        is_search = kind.name == "Deployment" and namespace == CLUSTER_WIDE
+        if kind.name in self.forbidden or (is_search and not self.may_list_deployments):
             raise Forbidden(kind.name)
         owner = {"name": "m", "namespace": "default", "ownerReferences": [{"kind": "Machine", "name": self.holder}]}
         image = f"ghcr.io/siderolabs/cluster-api-talos-controller:{self.provider[1]}"
@@ -123,6 +126,45 @@ def test_document_that_the_installed_provider_cannot_parse_fails(namespace: str,
     spec = strategic(DISK, LINK, talos="v1.11")
     assert [status for status, _ in outcomes(tmp_path, spec, provider=(namespace, "v0.6.10"))] == [Status.FAILED]
     assert outcomes(tmp_path, spec, provider=(namespace, "v0.6.11")) == []
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("namespace", "release", "talos", "expected"),
+    [
+        ("cabpt-system", "v0.6.12", "v1.13.9", []),
+        ("cabpt-system", "v0.6.13", "v1.13.9", [Status.FAILED, Status.SKIPPED]),
+        ("talos-bootstrap-system", "v0.6.12", "v1.11.6", [Status.FAILED]),
+        ("elsewhere", "v0.6.12", "v1.13.9", [Status.SKIPPED]),
+    ],
+)
+def test_run_finds_the_provider_without_listing_deployments(
+    namespace: str, release: str, talos: str, expected: list[Status], tmp_path: Path
+) -> None:
+    spec = strategic(DISK, f"machine: {{install: {{image: 'ghcr.io/siderolabs/installer:{talos}'}}}}", talos="")
+    found = outcomes(tmp_path, spec, provider=(namespace, release), may_list_deployments=False)
+    assert sorted({status for status, _ in found}) == expected
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("release", ["0.6.14", "0.9.0", "latest"])
+def test_provider_release_that_the_table_lacks_is_not_checked(release: str, tmp_path: Path) -> None:
+    ((status, text),) = outcomes(tmp_path, strategic(DISK), provider=("cabpt-system", release))
+    assert (status, release in text) == (Status.SKIPPED, True)
+
+
+@pytest.mark.thorough
+def test_missing_disk_is_not_checked_for_a_talos_that_may_need_none(tmp_path: Path) -> None:
+    found = outcomes(tmp_path, strategic(talos="v1.14"), provider=("cabpt-system", "v0.6.13"))
+    assert [status for status, text in found if "install disk" in text] == [Status.SKIPPED]
+
+
+@pytest.mark.thorough
+def test_run_without_talosctl_reports_a_talos_that_the_tables_lack(tmp_path: Path) -> None:
+    found = context(script(tmp_path, "exit 2"), **strategic(DISK, talos="v1.16"))
+    (pool,) = (each for each in found.snapshot.pools if each.scope is Scope.WORKERS)
+    reported = [(each.status, "v1.16" in each.message) for each in check_templates(found, pool)]
+    assert reported == [(Status.SKIPPED, True)] * 2
 
 
 @pytest.mark.parametrize(

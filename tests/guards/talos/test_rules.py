@@ -10,7 +10,7 @@ from guards.judge.findings import RuleLevel
 from guards.judge.rules import judge
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
 from guards.judge.talos import validation
-from guards.judge.talos.releases import provider_image_talos_version
+from guards.judge.talos.releases import find_provider_releases, find_provider_talos
 from guards.judge.talos.rendering import render_config
 from guards.judge.talos.rules import RULES
 from guards.shared.located import to_node
@@ -149,7 +149,8 @@ def test_rendering_follows_the_talos_that_the_provider_is_built_on(spec: Spec, p
 def test_unknown_provider_is_not_checked_where_it_matters() -> None:
     cautious = machine(NAMED, capabilities=Capabilities(assumes_tested_provider=False))
     assert rules(cautious) == []
-    for successor, matters in ((cautious, True), (machine(strategic(LINK)), True), (machine(strategic(DISK)), False)):
+    with_defaults = (cautious, machine(NAMED), machine(strategic(LINK)))
+    for successor, matters in (*((each, True) for each in with_defaults), (machine(strategic(DISK)), False)):
         assert ("too_new_for_the_provider" in rules(successor, RuleLevel.NOT_CHECKED)) is matters
 
 
@@ -157,7 +158,8 @@ def test_unknown_provider_is_not_checked_where_it_matters() -> None:
     ("tag", "talos"), [("v0.6.10", (1, 11)), ("v0.6.12@sha256:0", (1, 13)), ("v0.9.0", None), ("latest", None)]
 )
 def test_provider_is_known_by_its_tag(tag: str, talos: Any) -> None:
-    assert provider_image_talos_version(f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}") == talos
+    images = [f"mirror:5000/siderolabs/cluster-api-talos-controller:{tag}", "example.org/proxy:v0.6.5"]
+    assert find_provider_talos(find_provider_releases(images)) == talos
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""`doctor` compares the tag of talosctl with the Talos that the bootstrap provider is built on."""
+"""`doctor` compares the installed releases with those that it knows, and talosctl with the bootstrap provider."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -7,6 +7,9 @@ import pytest
 
 from guards.kube.capi.control_planes.talos import TALOS
 from workflows.doctor.checks import providers
+from workflows.doctor.checks.programs import check_release
+from workflows.doctor.checks.provider_gaps import report_controllers
+from workflows.holding.deployments import ProviderController, Version
 
 
 @pytest.mark.parametrize(
@@ -15,6 +18,8 @@ from workflows.doctor.checks import providers
         ("v0.6.12", "v1.13.9", "good", ""),
         ("v0.6.12", "v1.12.6", "good", ""),
         ("v0.6.10", "v1.12.6", "unknown", "talosctl.tag to a v1.11 release"),
+        ("v0.6.13", "v1.14.0", "good", ""),
+        ("v0.6.14", "", "unknown", "kubectl get deployments"),
         ("nightly", "v1.12.6", "unknown", "kubectl get deployments"),
     ],
 )
@@ -23,7 +28,7 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
 ) -> None:
     container = {"image": f"ghcr.io/siderolabs/cluster-api-talos-controller:{provider}"}
     facts: Any = SimpleNamespace(
-        site=SimpleNamespace(preconditions=SimpleNamespace(talosctl=SimpleNamespace(tag=tag))),
+        site=SimpleNamespace(preconditions=SimpleNamespace(talosctl=tag and SimpleNamespace(tag=tag))),
         adapters=(TALOS,),
         served_version=lambda _kind: "v1alpha3",
         list_objects=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],
@@ -31,3 +36,25 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
     _, row = providers.check_talos_providers(facts)
     assert row.severity == mark
     assert next_step in row.next_command
+
+
+@pytest.mark.parametrize(
+    ("image", "tag", "mark"),
+    [
+        ("cluster-api-controller", "v1.14.9", "good"),
+        ("cluster-api-controller", "v1.15.0", "unknown"),
+        ("cluster-api-controller", "v2.0.0", "unknown"),
+        ("argo-events", "v1.9.20", "good"),
+        ("argo-events", "v1.10.0", "unknown"),
+    ],
+)
+def test_controller_that_is_newer_than_the_tested_one_is_not_checked(image: str, tag: str, mark: str) -> None:
+    pod = {"spec": {"containers": [{"image": f"registry.example/{image}:{tag}"}]}}
+    deployment = {"metadata": {"name": "manager"}, "spec": {"template": pod}, "status": {"readyReplicas": 1}}
+    assert check_release([deployment], image, "v1").severity == mark
+
+
+@pytest.mark.parametrize(("version", "mark"), [((0, 5, 13), "good"), ((0, 5, 14), "good"), ((0, 5, 15), "unknown")])
+def test_control_plane_provider_that_is_newer_than_the_known_ones_is_not_checked(version: Version, mark: str) -> None:
+    (row,) = report_controllers(TALOS, (ProviderController("Deployment cacppt", version, ""),))
+    assert row.severity == mark

@@ -213,6 +213,7 @@ UNREAD |= {
     "chart and values that are applied from outside": edit(TREE | {"by.yaml": flux("lab", "lab"), "apps/a.yaml": shop(FROM_MAP), "data/a.yaml": MAP.replace("a: 1", "workers: 1")}, "data/a.yaml", ": 1", ": 2"),
     "chart in the namespace of a pool": bump(shop(", targetNamespace: default")),
     "chart in the namespace of a provider": bump(shop(", targetNamespace: cabpt-system")),
+    "chart in the Operator's namespace of a provider": bump(shop(", targetNamespace: talos-bootstrap-system")),
     "chart in the namespace of an extension": edit(TREE | {"apps/a.yaml": shop(), "lab/a.yaml": EXTENSION}, "apps/a.yaml", "1.0.0", "2"),
     "chart in the folder of a pool": added("lab/shop.yaml", shop()),
     "chart without a pool in the tree": edit({"a.yaml": shop()}, "a.yaml", "1.0.0", "2"),

@@ -119,5 +119,13 @@ def test_bootstrap_provider_in_the_repository_must_know_each_document(tag: str, 
     assert found(tmp_path, [*pool("a", config, {}), provider]) == ({("TalosControlPlane", "error")} if fails else set())
 
 
+@pytest.mark.parametrize(("version", "fails"), [("v0.6.10", True), ("v0.6.11", False)])
+def test_bootstrap_provider_may_be_pinned_for_the_operator(version: str, fails: bool, tmp_path: Path) -> None:
+    provider = {"apiVersion": "operator.cluster.x-k8s.io/v1alpha2", "kind": "BootstrapProvider"}
+    pinned = provider | {"metadata": {"name": "talos"}, "spec": {"version": version}}
+    config = {"talosVersion": "v1.11", "strategicPatches": ["{apiVersion: v1alpha1, kind: LinkConfig, name: eth0}"]}
+    assert found(tmp_path, [*pool("a", config, {}), pinned]) == ({("TalosControlPlane", "error")} if fails else set())
+
+
 def test_hostname_source_without_a_talos_version_is_an_error(tmp_path: Path) -> None:
     assert found(tmp_path, pool("a", {"hostname": {"source": "MachineName"}}, {})) == {("TalosControlPlane", "error")}

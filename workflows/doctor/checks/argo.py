@@ -10,12 +10,11 @@ from guards.kube.access import WORKFLOW
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe_object, get_int
 from guards.kube.ports import Object
-from workflows.doctor.checks.programs import ARGO_RELEASES, check_release, find_deployments, minor_release
+from workflows.doctor.checks.programs import check_release, find_deployments
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CONFIG_MAP
 from workflows.doctor.rows import ResultRow, Severity, failure_row, warning_row
-from workflows.holding.deployments import format_version, read_image_version
 
 EXPORT_COMMAND = "capi-rollout export"
 
@@ -40,10 +39,9 @@ def _check_responsible(deployments: list[Object], served_version: str) -> list[R
     problems = []
     if release_row.severity is not Severity.GOOD:
         problems.append(release_row)
-    elif len(ready_names) > 1:
+    if release_row.severity is not Severity.BAD and len(ready_names) > 1:
         message = f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes"
         problems.append(warning_row(message))
-    problems.extend(_warn_if_untested(deployments[0]))
     return problems or [release_row]
 
 
@@ -57,19 +55,6 @@ def _report_no_controller(facts: DoctorFacts) -> ResultRow:
     ]
     message = f"no controller picks up runs with {run_settings}: {'; '.join(reasons)}"
     return failure_row(message, f"edit argo in rollout.yaml, then {EXPORT_COMMAND}")
-
-
-def _warn_if_untested(deployment: Object) -> Iterator[ResultRow]:
-    """Warn about a later minor release, which may change how Argo runs steps."""
-    version = read_image_version(deployment, CONTROLLER_IMAGE)
-    newest_tested = minor_release(ARGO_RELEASES[-1])
-    if version and minor_release(version) > newest_tested:
-        message = (
-            f"{describe_object(deployment)} runs {format_version(version)}, "
-            f"but the newest tested release is {format_version(newest_tested)}; "
-            "upgrade capi-rollout, or first roll a cluster that you can spare"
-        )
-        yield warning_row(message, "capi-rollout drill")
 
 
 def find_responsible_controllers(facts: DoctorFacts) -> list[ArgoController]:

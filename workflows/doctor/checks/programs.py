@@ -19,6 +19,8 @@ OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
     "argo-events": ((1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
+NEWEST_TESTED = {CAPI_IMAGE: (1, 14), "workflow-controller": ARGO_RELEASES[-1][:2], "argo-events": (1, 9)}
+"""The newest minor release of each controller that was tested. A later one is reported as not checked."""
 MAX_MINORS_PER_UPGRADE = 3
 """The most minor releases that one upgrade of Cluster API may span.
 
@@ -55,6 +57,13 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
         return upgrade_row(message, _upgrade_advice(image, version))
     if not get_int(deployment, "status", "readyReplicas"):
         return failure_row(f"{message}; {describe_object(deployment)} is not ready")
+    if minor_release(version) > NEWEST_TESTED[image]:
+        return warning_row(
+            f"not checked: {describe_object(deployment)} runs {format_version(version)}, "
+            f"but the newest tested release is {format_version(NEWEST_TESTED[image])}; "
+            "upgrade capi-rollout, or first roll a cluster that you can spare",
+            "capi-rollout drill",
+        )
     return good(message)
 
 

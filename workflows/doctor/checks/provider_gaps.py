@@ -90,6 +90,11 @@ def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, 
             yield good(f"{controller.name} runs as {controller.service_account}")
         elif isinstance(adapter.gate, DeleteGate):
             yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
+        elif adapter.gate and controller.version and controller.version > adapter.gate.newest_release:
+            yield warning_row(
+                f"not checked: whether {adapter.kind} provider {format_version(controller.version)} can be gated; "
+                f"this release knows it up to {format_version(adapter.gate.newest_release)}"
+            )
         elif controller.version:
             yield good(f"{adapter.kind} provider {format_version(controller.version)}")
         else:

@@ -17,7 +17,7 @@ from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
-from guards.talos.versions import parse_minor_version
+from guards.talos.versions import MinorVersion, parse_minor_version
 from workflows.doctor.checks.programs import find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
@@ -97,21 +97,22 @@ def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield good(", ".join(f"{kind} {facts.served_version(kind)}" for kind in adapter.kinds))
     if not talos_adapters:
         yield good("not needed: no cluster uses them")
+        return
+
+    containers = [find_container(deployment, PROVIDER_IMAGE) for deployment in find_deployments(facts, PROVIDER_IMAGE)]
+    installed = releases.find_provider_releases(get_str(container or {}, "image") for container in containers)
+    if unknown := sorted(installed - releases.TALOS_BY_PROVIDER_RELEASE.keys()):
+        message = f"not checked: the Talos on which the bootstrap provider {', '.join(unknown)} is built"
+        yield warning_row(f"{message}; upgrade capi-rollout, or set talosVersion in each pool", _LIST_DEPLOYMENTS)
     elif image := facts.site.preconditions.talosctl:
-        yield _check_talosctl(facts, image.tag)
+        yield _check_talosctl([releases.TALOS_BY_PROVIDER_RELEASE[release] for release in installed], image.tag)
 
 
-def _check_talosctl(facts: DoctorFacts, tag: str) -> ResultRow:
+def _check_talosctl(versions: list[MinorVersion], tag: str) -> ResultRow:
     """Warn if talosctl is newer than the Talos release on which the bootstrap provider is built.
 
     Runs validate config patches with talosctl. A newer one may accept a key that the provider then rejects.
     """
-    versions = []
-    for deployment in find_deployments(facts, PROVIDER_IMAGE):
-        image = get_str(find_container(deployment, PROVIDER_IMAGE) or {}, "image")
-        if version := releases.provider_image_talos_version(image):
-            versions.append(version)
-
     talosctl_version = parse_minor_version(tag)
     if not versions:
         message = "the Talos version of the bootstrap provider's image is unknown, so they are not compared"

@@ -41,8 +41,9 @@ MACHINE_KEYWORDS = re.compile(f"{_DOMAIN_PATTERN}|{_KEYWORD_PATTERN}|{_KUBECTL_P
 """Matches text that suggests access to machines, such as `kubectl delete machine` in the script of a Job."""
 PROVIDER_NAMESPACES = re.compile(
     r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system"
+    r"|[\w-]+-(bootstrap|control-plane|infrastructure|ipam)-system"
 )
-"""The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
+"""The namespaces in which clusterctl and the Operator's chart install providers, mostly from outside the tree."""
 
 _CORE_GROUP = ""
 _DATA_KINDS = {

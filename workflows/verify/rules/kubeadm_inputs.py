@@ -10,11 +10,9 @@ from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import TEMPLATE_SPEC_PATH
-from workflows.verify.rules.talos_inputs import deployed_images, find_objects_of_kind
+from workflows.verify.rules.talos_inputs import deployed_images, pinned_versions
 from workflows.verify.tree import Tree
 from workflows.yamls.located import YamlNode
-
-_OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
 def find_kubeadm_config(template: Object) -> YamlNode | None:
@@ -28,6 +26,5 @@ def find_kubeadm_config(template: Object) -> YamlNode | None:
 
 def find_provider_release(tree: Tree, applier: Applier) -> str:
     """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    providers = find_objects_of_kind(tree, applier, _OPERATOR_GROUP, "ControlPlaneProvider")
-    pinned_versions = [item.root.text("spec", "version") for item in providers if item.name == "kubeadm"]
-    return release_from_images(deployed_images(tree, applier), pinned_versions)
+    pinned = pinned_versions(tree, applier, "ControlPlaneProvider", "kubeadm")
+    return release_from_images(deployed_images(tree, applier), pinned)

@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
 from guards.judge.successor import Capabilities, ConfigObject, Successor
+from guards.judge.talos.releases import find_provider_talos
 from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_DEPLOYMENT, SIDERO_GROUP
 from guards.kube.capi.rows import parse_skipped_checks
 from guards.shared.naming import SKIP_CHECKS
@@ -186,6 +187,7 @@ class SuccessorReader:
         if server_class or servers:
             environments = self._read_environments(applier)
         provider_release = kubeadm_inputs.find_provider_release(self.tree, applier) if is_control_plane else ""
+        bootstrap_releases = talos_inputs.find_bootstrap_releases(self.tree, applier)
 
         return Successor(
             pool_part,
@@ -198,7 +200,8 @@ class SuccessorReader:
             server_class=server_class,
             candidate_servers=tuple(servers) or None,
             environments=environments,
-            provider_talos_version=talos_inputs.find_provider_talos_version(self.tree, applier),
+            talos_provider_releases=bootstrap_releases,
+            provider_talos_version=find_provider_talos(bootstrap_releases),
             kubeadm_provider_version=provider_release,
             cluster_network=_node_at(cluster, "spec", "clusterNetwork") if cluster else None,
             capabilities=self.capabilities,

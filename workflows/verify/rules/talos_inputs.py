@@ -6,12 +6,13 @@ An object's *applier* is the Argo CD Application, Flux object or plain folder th
 from collections.abc import Iterator
 
 from guards.judge.successor import ConfigObject
-from guards.judge.talos.releases import PROVIDER_IMAGE, provider_image_talos_version
+from guards.judge.talos.releases import find_provider_releases
 from guards.kube.access import SIDERO_GROUP
-from guards.talos.versions import MinorVersion
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.tree import Tree
+
+_OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
 def find_candidate_servers(
@@ -58,11 +59,17 @@ def find_environments(tree: Tree, applier: Applier) -> list[Object]:
     return find_objects_of_kind(tree, applier, SIDERO_GROUP, "Environment")
 
 
-def find_provider_talos_version(tree: Tree, applier: Applier) -> MinorVersion | None:
-    """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
-    images = [image for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image]
-    versions = {provider_image_talos_version(image) for image in images}
-    return versions.pop() if len(versions) == 1 else None
+def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
+    """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
+    pinned = pinned_versions(tree, applier, "BootstrapProvider", "talos")
+    return find_provider_releases(deployed_images(tree, applier)) | {version.removeprefix("v") for version in pinned}
+
+
+def pinned_versions(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[str]:
+    """Yield the version of each provider of this kind and name that the Cluster API Operator installs."""
+    for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
+        if provider.name == name and (version := provider.root.text("spec", "version")):
+            yield version
 
 
 def deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:

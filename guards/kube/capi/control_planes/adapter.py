@@ -32,6 +32,8 @@ class AnnotationGate:
 
     releases: tuple[Release, Release]
     """The range of provider releases that are known to set the annotation first. The upper bound is exclusive."""
+    newest_release: Release
+    """The newest published release in that range. A later patch is gated too, but reported as not checked."""
 
 
 @dataclass(frozen=True, slots=True)

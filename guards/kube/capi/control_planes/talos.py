@@ -128,7 +128,7 @@ TALOS = TalosAdapter(
     config_path=CONFIG_PATH,
     immutable_bootstrap=True,
     image="cluster-api-control-plane-talos-controller",
-    gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0))),
+    gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0)), newest_release=(0, 5, 14)),
     remediable=True,
     event="tcp",
 )
