@@ -56,21 +56,12 @@ HEALTHY = {
         ("remove", "/machine/network/hostname", None), hostname={"source": "MachineName"}
     ),
     "hostname as a document": {"talosVersion": "v1.12.1", "hostname": {"source": "MachineName"}},
-    "a bond that causes warnings, and no disk": strategic(
-        "{apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eth0, eth1], bondMode: 802.3ad}",
-        talosVersion="v1.12",
-    ),
     "a newer talosVersion": strategic(FINE, talosVersion="v1.13", generateType="join"),
 }
 INVALID = {
     "strategicPatches[1]: unknown key machine.instal;": strategic(FINE, f"machine: {{instal: {{{PLANTED}: a}}}}", FINE),
     "unknown key machine.network.interfaces.dchp;": strategic(
         f"machine: {{network: {{interfaces: [{{interface: a}}, {{dchp: {PLANTED}}}]}}}}"
-    ),
-    "rejects strategicPatches[0]": strategic(  # a later patch that only adds warnings is not to blame
-        f"machine: {{kubelet: {{nodeIP: {{validSubnets: [{PLANTED}]}}}}}}",
-        "{apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eth0, eth1], bondMode: 802.3ad}",
-        talosVersion="v1.12",
     ),
     "unknown key machine.*;": strategic(f"machine: {{token: a,{PLANTED}}}"),
     "unknown key cluster.*;": strategic(f"cluster: {{token:{PLANTED}: a}}"),
@@ -200,3 +191,16 @@ def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_instal
         simulation, parameters(), snapshot, applied=False
     ).probe_results.outcomes_by_probe[Probe.TALOSCTL]
     assert {each.status for each in outcomes} == {Status.UNKNOWN}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("subnet", "blamed"), [("10.0.0.0/8", []), ("none", ["strategicPatches[0]"])])
+def test_warning_of_talosctl_neither_rejects_a_patch_nor_draws_the_blame(
+    subnet: str, blamed: list[str], real: Path
+) -> None:
+    subnets = f"machine: {{kubelet: {{nodeIP: {{validSubnets: [{subnet}]}}}}}}"
+    bond = "{apiVersion: v1alpha1, kind: BondConfig, name: bond0, links: [eth0, eth1], bondMode: 802.3ad}"
+    outcomes = evaluated(context(real, **strategic(subnets, bond, talosVersion="v1.12")))
+    holds = [each.message for each in outcomes if each.status is not Status.SKIPPED]
+    for message, patch in zip(holds, blamed, strict=True):
+        assert f"rejects {patch}" in message
