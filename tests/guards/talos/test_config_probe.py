@@ -38,7 +38,7 @@ def operations(*each: tuple[str, str, Any], **more: Any) -> Object:
 
 FINE = f"machine: {{env: {{TOKEN: {PLANTED}}}}}"
 HEALTHY = {
-    "no patch": {"talosVersion": ""},
+    "no patch": {},
     "the disk as Sidero's manual sets it": operations(("replace", "/machine/install/disk", "/dev/sda")),
     "an empty patch on one document": strategic("# nothing"),
     "a copy of a generated value": {
@@ -204,3 +204,8 @@ def test_warning_of_talosctl_neither_rejects_a_patch_nor_draws_the_blame(
     holds = [each.message for each in outcomes if each.status is not Status.SKIPPED]
     for message, patch in zip(holds, blamed, strict=True):
         assert f"rejects {patch}" in message
+
+
+@pytest.mark.thorough
+def test_default_talos_version_of_an_unseen_provider_is_not_checked(real: Path) -> None:
+    assert [each.status for each in evaluated(context(real, talosVersion=""))] == [Status.SKIPPED]
