@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from enum import IntEnum
 from typing import Annotated
 
-from guards.core.model import Strategy
+from guards.core.model import Pool, Snapshot, Strategy
 from guards.core.rounds import RoundsStatus
 from guards.parameters import Scope
 from guards.shared.stored import stored_as
@@ -160,9 +160,48 @@ class PinnedPool:
     """The number of replicas added by a scale-up that have not had a Ready machine yet."""
 
 
+MachineSpec = Mapping[str, str]
+"""What a pool's machines are to become, by part. It has no UID, generation or replicas, so it survives a restore."""
+_SPEC_PART_LENGTH = 12
+
+
+def machine_spec(snapshot: Snapshot, pool: Pool) -> MachineSpec:
+    """Return the parts of the pool's spec that are known now."""
+    topology = snapshot.cluster.topology
+    if (
+        topology
+        and (pool.pending_upgrade_message or pool.scope is Scope.CONTROL_PLANE)
+        and pool.version != topology.version
+    ):
+        # Cluster API will rewrite the pool without another commit, and may rotate its templates as it does.
+        return {"version": topology.version}
+    parts = pool.control_plane_spec or {"template": pool.template_fingerprint}
+    return {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
+
+
+def is_same_spec(earlier: MachineSpec, later: MachineSpec) -> bool:
+    """Compare the parts that both know. A configuration that was read at another API version is unknown."""
+    return all(later.get(part, value) == value for part, value in earlier.items())
+
+
+@dataclass(frozen=True, slots=True)
+class Stop:
+    """The pools whose rollout a person has stopped."""
+
+    specs: Mapping[str, MachineSpec] = field(default_factory=dict)
+    """The spec that each pool had when it was stopped, by `Pool.reference`."""
+    scopes: tuple[Scope, ...] = ()
+    """The scopes that are stopped at any spec, because their specs at that time are unknown."""
+
+    def holds(self, snapshot: Snapshot, pool: Pool) -> bool:
+        if pool.scope in self.scopes:
+            return True
+        return pool.reference in self.specs and is_same_spec(self.specs[pool.reference], machine_spec(snapshot, pool))
+
+
 @dataclass(frozen=True, slots=True)
 class WorkflowState:
-    """The state read from the run's own Argo Workflow."""
+    """The state read from the run's own Argo Workflow, and from its request."""
 
     granted_approval_ids: frozenset[str] = frozenset()
     """The IDs of the approval requests that an operator has granted."""
@@ -171,6 +210,8 @@ class WorkflowState:
     """Whether the Workflow is suspended, as by `argo suspend`. This field and the next are reread during a step."""
     is_stopping: bool = False
     """Whether the run is to finish the current machine, and take no other."""
+    earlier_stop: Stop = Stop()
+    """The stop that binds this run. It is empty for a person's ordinary run and for a repair run."""
     holds_semaphore: bool = False
     """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
     rounds_status: RoundsStatus = field(default_factory=RoundsStatus)

@@ -69,14 +69,24 @@ class Poll(Memoizing):
             paused += [f"Machine {machine.name}" for machine in machines if machine.paused]
         return tuple(paused)
 
+    def is_stopped(self, pool: Pool) -> bool:
+        """Return whether an earlier stop keeps this run from rolling out the pool."""
+        return self.run_state.workflow.earlier_stop.holds(self.snapshot, pool)
+
     @cached_property
     def skipped_pools(self) -> tuple[Pool, ...]:
-        """Return the worker pools that the run skips for now: paused ones, and those with an unsupported strategy.
+        """Return the worker pools that the run skips for now: paused or stopped, or with an unsupported strategy.
 
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        blocked_pools = [pool for pool in self.pools if pool.is_paused or pool.unsupported_strategy_reason]
+        blocked_pools = [
+            pool
+            for pool in self.pools
+            if pool.is_paused
+            or pool.unsupported_strategy_reason
+            or (pool.scope is Scope.WORKERS and self.is_stopped(pool))
+        ]
         blocked_worker_pools = tuple(pool for pool in blocked_pools if pool.scope is Scope.WORKERS)
         other_pools = [pool for pool in self.pools if pool not in blocked_pools]
 

@@ -14,6 +14,9 @@ The record is immutable, and each `with_*` function returns a changed copy. For 
 2. The run loses its pod, and `with_ending` records LOST_POD. The backstop may continue with a new run, which replaces
    the request. It would not if a person had stopped the run, which `with_stop` records.
 3. Once nothing is left to do, the backstop clears the request by passing None to `with_request`.
+
+A stop is kept apart from the request, and outlasts it. It holds a pool until that gets a new spec, or until
+`without_stop` lifts it for a person's run.
 """
 
 import hashlib
@@ -24,7 +27,8 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
-from guards.parameters import Scope
+from guards.core.observations import MachineSpec, Stop, is_same_spec, machine_spec
+from guards.parameters import SCOPES, Scope
 from guards.shared.stored import stored_as
 
 # The notification topics that concern one request. A new request clears them from the record.
@@ -62,7 +66,7 @@ class Ending(StrEnum):
     """A person has stopped, terminated or deleted it."""
     FAILED = "failed"
     CHANGED = "changed"
-    """It has left a later commit to the next run."""
+    """It has left a later commit, or a stopped pool, to the next run."""
     LOST_POD = "lost-pod"
     FULL = "full"
     """The Workflow object has grown too large for another machine."""
@@ -114,6 +118,8 @@ class RolloutRequest:
     """The number of outdated machines when it began."""
     no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0
     """The number of consecutive backstop runs before this one that replaced no machine."""
+    pools: Mapping[str, tuple[int, MachineSpec]] = field(default_factory=dict)
+    """The generation and the spec of each pool when it began, by `Pool.reference`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,6 +139,8 @@ class RequestRecord:
     """
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
+    stop: Stop | None = None
+    """What is stopped. An earlier release has stored only `run_ending`, so read it through `stop_of`."""
     pending_run_name: Annotated[str, stored_as("started")] = ""
     """The name of a run that the backstop has created, and that has not reached its preflight yet.
 
@@ -160,6 +168,14 @@ def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
         template = pool.pending_template_fingerprint or pool.template_fingerprint
         workers.append(f"{pool.uid} {template} {pool.replicas}")
     return SpecFingerprints(fingerprint(*control_plane), fingerprint(*sorted(workers)))
+
+
+def are_specs_unchanged(request: RolloutRequest, snapshot: Snapshot) -> bool:
+    """Return whether the pools in the request's scope still have the specs that it was made for."""
+    specs = fingerprint_specs(snapshot)
+    if request.scope is not Scope.WORKERS and specs.control_plane != request.spec_fingerprints.control_plane:
+        return False
+    return request.scope is Scope.CONTROL_PLANE or specs.workers == request.spec_fingerprints.workers
 
 
 def fingerprint(*parts: str) -> str:
@@ -197,24 +213,83 @@ def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequ
         cluster_uid=snapshot.cluster.uid,
         request=request,
         run_ending=None,
+        stop=stop_of(record) if record.run_ending is Ending.STOPPED else record.stop,
         pending_run_name="",
         waiting_since=None,
         notified_at_by_topic=notified,
     )
 
 
-def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
-    """Record that a person has stopped the rollout at this time."""
-    # The timestamps with which it is compared have whole seconds.
-    return replace(record, run_ending=Ending.STOPPED, stopped_at=at.replace(microsecond=0))
+def stop_of(record: RequestRecord) -> Stop:
+    if record.stop is not None:
+        return record.stop
+    return Stop(scopes=SCOPES) if record.run_ending is Ending.STOPPED else Stop()
 
 
-def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
-    """Record how the Workflow with the UID `run` has ended."""
+def stopped_pools(record: RequestRecord, snapshot: Snapshot) -> list[Pool]:
+    """Return the pools that are stopped now, whether or not they have machines to replace."""
+    stop = stop_of(record)
+    return [pool for pool in snapshot.pools if stop.holds(snapshot, pool)]
+
+
+def with_stop(record: RequestRecord, at: datetime, snapshot: Snapshot | None = None) -> RequestRecord:
+    """Record that a person has stopped the rollout at this time. Without a snapshot, it applies to any spec."""
+    at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
+    stop = stop_of(record)
+    if snapshot is None:
+        stop = Stop(scopes=SCOPES)
+    else:
+        specs = dict(stop.specs)
+        for pool in snapshot.pools:
+            if not _got_new_spec_after(at, record, snapshot, pool):
+                specs[pool.reference] = machine_spec(snapshot, pool)
+        stop = replace(stop, specs=specs)
+    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=stop)
+
+
+def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool's spec is certainly newer than a stop that is noticed late, such as Argo's Terminate.
+
+    That is so if the pool was edited once since the run began, after the stop, and now has another spec. After two
+    edits, the first may have been the spec that was stopped, and the second only a change of `replicas`.
+    """
+    if record.request is None or pool.reference not in record.request.pools:
+        return False
+    generation, spec = record.request.pools[pool.reference]
+    is_edit_later = pool.spec_changed_at is not None and at < pool.spec_changed_at <= snapshot.server_time
+    return is_edit_later and pool.generation == generation + 1 and not is_same_spec(spec, machine_spec(snapshot, pool))
+
+
+def with_current_specs(record: RequestRecord, snapshot: Snapshot) -> RequestRecord:
+    """End the stop of each pool that has a new spec, for good. For the others, add the parts that are known by now."""
+    if record.stop is None:
+        return record
+    specs = dict(record.stop.specs)
+    for pool in snapshot.pools:
+        stopped_spec = specs.pop(pool.reference, None)
+        current_spec = machine_spec(snapshot, pool)
+        if stopped_spec is not None and is_same_spec(stopped_spec, current_spec):
+            specs[pool.reference] = {**current_spec, **stopped_spec}
+    return replace(record, stop=replace(record.stop, specs=specs))
+
+
+def without_stop(record: RequestRecord, snapshot: Snapshot, scope: Scope) -> RequestRecord:
+    """End the stop of the pools in `scope`."""
+    if scope is Scope.ALL or record.stop is None:
+        return replace(record, stop=None)
+    lifted = {pool.reference for pool in snapshot.pools_in_scope(scope)}
+    specs = {reference: spec for reference, spec in record.stop.specs.items() if reference not in lifted}
+    return replace(record, stop=Stop(specs, tuple(other for other in record.stop.scopes if other is not scope)))
+
+
+def with_ending(
+    record: RequestRecord, run: str, ending: Ending, at: datetime, snapshot: Snapshot | None = None
+) -> RequestRecord:
+    """Record how the Workflow with the UID `run` has ended. Only a stop needs the snapshot."""
     if record.run_ending is Ending.STOPPED:
-        return record  # `stop` has recorded the exact time, and only a new request lifts a stop
+        return record  # `stop` has recorded the exact time and specs
     if ending is Ending.STOPPED:
-        return with_stop(record, at)  # also before the run has recorded its request
+        return with_stop(record, at, snapshot)  # also before the run has recorded its request
     if is_request_of_run(record, run):
         return replace(record, run_ending=ending)
     return record

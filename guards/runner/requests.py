@@ -8,24 +8,35 @@ repeats an earlier request, and is *declined*. `guards.core.requests` decides, a
 from datetime import datetime
 
 from guards.core.last_run import LastRun
+from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.request_record import ENDED_TOPIC, Ending, RequestRecord, with_ending, with_notification, with_stop
+from guards.core.request_record import (
+    ENDED_TOPIC,
+    Ending,
+    RequestRecord,
+    with_current_specs,
+    with_ending,
+    with_notification,
+    with_stop,
+)
 from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.core.verdict import Result
-from guards.kube.access import WORKFLOW
+from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.endings import classify_ending
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.submissions import read_submission
 from guards.kube.argo.workflow import derive_run_result
+from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_str, get_time
-from guards.kube.lease.holder import FINISHED_PHASES
+from guards.kube.lease.holder import FINISHED_PHASES, read_holder
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import RecordUpdate, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, Parameters
+from guards.shared.naming import lease_name
 
 
 def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
@@ -44,7 +55,7 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
-        record = with_missed_ending(cluster, parameters, record, last_run)
+        record = with_missed_ending(cluster, parameters, record, last_run, poll.snapshot)
         result = decline_unrequested_run(poll, record, submission, last_run)
         if result:
             return record_declined_run(poll, record, submission)
@@ -55,12 +66,18 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
 
 
 def with_missed_ending(
-    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last_run: LastRun | None
+    cluster: ManagementCluster,
+    parameters: Parameters,
+    record: RequestRecord,
+    last_run: LastRun | None,
+    snapshot: Snapshot | None = None,
 ) -> RequestRecord:
-    """Add the ending of a run that had no `report` step.
+    """Add what has ended unrecorded: the stop of a pool that has a new spec, and a run that had no `report` step.
 
     Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit.
     """
+    if snapshot:
+        record = with_current_specs(record, snapshot)
     if record.request is None or record.run_ending is not None:
         return record
 
@@ -76,7 +93,9 @@ def with_missed_ending(
 
     # The run's Workflow is gone. Treat that as a deliberate stop, since nothing shows that it was an accident.
     if get_str(workflow, "metadata", "uid") != submission.uid:
-        return with_ending(record, submission.uid, Ending.STOPPED, last_seen_at)
+        return with_ending(
+            record, submission.uid, Ending.STOPPED, _last_held_at(cluster, parameters, last_seen_at), snapshot
+        )
     if not _has_ended(workflow):
         return record
 
@@ -84,7 +103,14 @@ def with_missed_ending(
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
     ending = classify_ending(workflow, result, last_run, ended_at)
-    return with_ending(record, submission.uid, ending, ended_at)
+    return with_ending(record, submission.uid, ending, ended_at, snapshot)
+
+
+def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_at: datetime) -> datetime:
+    """Return when a deleted run last renewed the Lease, so that a commit during the run counts as stopped too."""
+    lease = cluster.get(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
+    renewed_at = get_time(lease, "spec", "renewTime") if read_holder(lease) else None
+    return max(last_seen_at, renewed_at or last_seen_at)
 
 
 def _has_ended(workflow: Object) -> bool:
@@ -104,13 +130,21 @@ def record_ending(
 
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        ending = classify_ending(workflow, result, last_run, now)
+        snapshot = _try_poll(cluster, clock, parameters) if ending is Ending.STOPPED else None
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
         if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
-            return with_stop(record, now)
-        ending = classify_ending(workflow, result, last_run, now)
-        return with_ending(record, parameters.workflow_uid, ending, now)
+            return with_stop(record, now, snapshot)
+        return with_ending(record, parameters.workflow_uid, ending, now, snapshot)
 
     return _try_update_record(cluster, parameters, add_ending)
+
+
+def _try_poll(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Snapshot | None:
+    try:
+        return Observer(cluster, clock, parameters).poll()
+    except KubeError:
+        return None
 
 
 def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:

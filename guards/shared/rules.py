@@ -126,7 +126,7 @@ REFUSAL_RULES = {
     "deleting": RuleTraits(),  # the Cluster is being deleted
     "fence": RuleTraits(),  # another run holds the Lease
     "last-run": RuleTraits(),  # the last run failed or was stopped
-    "stopped": RuleTraits(),
+    "stopped": RuleTraits(ends_run=True),
     "not-requested": RuleTraits(),  # the trigger's event may be a repeated one
     "health-check": RuleTraits(is_warning=True),
     "stuck-after": RuleTraits(),  # the run would time out before it remediates

@@ -9,6 +9,7 @@ The Lease is the cluster's lock, and also stores the last run's result. A `Poll`
 
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.no_effect import unknown_pool_findings, unused_waiver_findings
@@ -16,6 +17,7 @@ from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
+from guards.core.requests.stops import record_passed_preflight
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.preflight_results import refuse_without_gate
@@ -29,6 +31,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
+from guards.kube.lease.requests import update_request_record
 from guards.parameters import Parameters, Scope
 from guards.runner.gate_probe import gate_inactive_reason
 from guards.runner.poller import Poller
@@ -38,7 +41,7 @@ from guards.shared.naming import triggered_workflow_name
 from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
 from guards.steps.permissions import has_lease
-from guards.steps.saved_state import peek_lease, read_workflow_state
+from guards.steps.saved_state import peek_lease, read_earlier_stop, read_workflow_state
 from guards.steps.startup import first_poll, log_step_header, new_poller
 
 PREFLIGHT_POLL_INTERVAL = timedelta(seconds=10)
@@ -48,6 +51,7 @@ GATE_TRIES = 8
 
 After the RolloutPermit CRD is installed, the API server can take 30 s before the admission policy can use it.
 """
+_PASSING_DECISIONS = (Decision.ROLL, Decision.CONVERGED, Decision.SCALING)
 
 
 def run_preflight(environment: Environment, parameters: Parameters) -> Result:
@@ -74,11 +78,17 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             must_record_request = False
             if early_result := _record_request(environment, poller, poll, lease_state):
                 return early_result
+            stop = read_earlier_stop(environment, parameters, poller)
+            run_state = replace(poll.run_state, workflow=replace(workflow_state, earlier_stop=stop))
+            poll = replace(poll, run_state=run_state)
 
         result = _decide(environment, poller, poll, lease_state, lease_holder)
         wait_reason = _reason_to_poll_again(poll, lease_state, result)
         if not wait_reason:
-            return _finish(environment, poll, result)
+            result = _finish(environment, poll, result)
+            if result.decision in _PASSING_DECISIONS and uses_lease and parameters.workflow_uid:
+                _lift_stop(environment, poller, poll)
+            return result
 
         if cause := lost_visibility_failure(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
@@ -90,6 +100,11 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
     """Record the run's request in the Lease. Return a result that ends the run if nobody has asked for it."""
     return poller.call_with_retries(lambda: admit_run(environment.cluster, poll, lease_state.last_run))
+
+
+def _lift_stop(environment: Environment, poller: Poller, poll: Poll) -> None:
+    change = partial(record_passed_preflight, poll)
+    poller.call_with_retries(lambda: update_request_record(environment.cluster, poll.parameters, change))
 
 
 def _decide(

@@ -1,7 +1,8 @@
 """Reads what a run has saved before this pod started, from the Cluster's Lease and from the run's Argo Workflow."""
 
 from guards.core.lease_state import LeaseState, has_run_ended
-from guards.core.observations import WorkflowState
+from guards.core.observations import Stop, WorkflowState
+from guards.core.requests.stops import stop_binding
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import suspensions
@@ -11,6 +12,7 @@ from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.step_results import was_retried
 from guards.kube.lease.lock import LeaseLock
+from guards.kube.lease.requests import read_request_record
 from guards.parameters import Parameters
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits
@@ -24,7 +26,17 @@ def peek_lease(environment: Environment, parameters: Parameters, poller: Poller)
     )
 
 
-def read_workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
+def read_earlier_stop(environment: Environment, parameters: Parameters, poller: Poller) -> Stop:
+    """Return the stop that binds this run, whose request must be recorded by now."""
+    if not grants_permits(parameters):
+        return Stop()
+    record = poller.call_with_retries(lambda: read_request_record(environment.cluster, parameters))
+    return stop_binding(record, parameters)
+
+
+def read_workflow_state(
+    environment: Environment, parameters: Parameters, poller: Poller, *, uses_lease: bool = False
+) -> WorkflowState:
     """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
 
     An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
@@ -38,6 +50,7 @@ def read_workflow_state(environment: Environment, parameters: Parameters, poller
     workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
+        earlier_stop=read_earlier_stop(environment, parameters, poller) if uses_lease else Stop(),
         granted_approval_ids=read_given_approvals(workflow),
         can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),

@@ -82,7 +82,7 @@ def _resume_and_supervise(
     remediator = None
     if may_remediate:
         remediator = new_remediator(environment, poller, session, first_snapshot, uses_lease=uses_lease)
-    session.workflow_state = read_workflow_state(environment, parameters, poller)
+    session.workflow_state = read_workflow_state(environment, parameters, poller, uses_lease=uses_lease)
     return supervise(poller, first_snapshot, session, remediator, new_notifier(environment, session))
 
 

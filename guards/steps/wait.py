@@ -1,6 +1,7 @@
 """Sets up the `wait` step from the state saved in the Lease. Its polling loop is in `guards.runner.standby`."""
 
 from guards.core.lease_state import is_run_under_way
+from guards.core.observations import WorkflowState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Parameters, Scope
@@ -9,7 +10,7 @@ from guards.runner.standby import WaitLoop, WaitSession
 from guards.runner.waiting_workflow import fetch_workflow_and_track_approval, waiting_scope
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.environment import Environment
-from guards.steps.saved_state import peek_lease, stored_result
+from guards.steps.saved_state import peek_lease, read_earlier_stop, stored_result
 from guards.steps.startup import first_poll, log_step_header, new_notifier, new_poller
 
 
@@ -35,6 +36,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     scope = Scope(lease_state.saved_by_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit_lease_state(lease_state)
+    session.workflow_state = WorkflowState(earlier_stop=read_earlier_stop(environment, parameters, poller))
     if under_way:
         poller.call_with_retries(session.reacquire)
     return WaitLoop(poller, first_snapshot, session, new_notifier(environment, session)).run()

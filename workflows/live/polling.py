@@ -22,6 +22,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
+from guards.core.requests.stops import stop_binding
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.kube.access import LEASE, WORKFLOW
@@ -109,7 +110,7 @@ class SituationReader:
         if run and run.is_active:
             request_record = self._request_record
         else:
-            request_record = self.request_record_with_outcome(lease_state, holder)
+            request_record = self.request_record_with_outcome(lease_state, holder, snapshot)
 
         return Situation(
             poll=poll,
@@ -136,6 +137,9 @@ class SituationReader:
         # To pin is to record a pool's spec or template, against which the rules detect later changes.
         run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
+        run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
+        stop = stop_binding(self._request_record, run_parameters)
+        run_state = replace(run_state, workflow=replace(run_state.workflow, earlier_stop=stop))
         run_state_with_timers = with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)
@@ -156,7 +160,9 @@ class SituationReader:
         parameters = merge_run_parameters(self.parameters, followed_run)
         return parameters.model_copy(update={"workflow_namespace": self.run_namespace})
 
-    def request_record_with_outcome(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
+    def request_record_with_outcome(
+        self, lease_state: LeaseState, holder: LeaseHolder | None, snapshot: Snapshot | None = None
+    ) -> RequestRecord:
         """Return the record that `read_lease` has read, completed if its run was terminated or deleted.
 
         Such a run had no chance to write to the Lease how it ended.
@@ -165,7 +171,7 @@ class SituationReader:
             return self._request_record  # its Workflow is not gone, but in another namespace
         parameters = self.parameters.model_copy(update={"workflow_namespace": self.run_namespace})
         try:
-            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.last_run)
+            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.last_run, snapshot)
         except KubeError:
             return self._request_record
 

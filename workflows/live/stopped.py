@@ -10,13 +10,13 @@ outcome but no request record, so the two can be about different runs.
 """
 
 from collections.abc import Iterator
-from datetime import datetime
 
 from guards.core.explain.assessment import offered_repair_runs
 from guards.core.gate.conditions.completion import awaits_control_plane
 from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending
+from guards.core.requests.stops import describe_stop
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
@@ -24,7 +24,6 @@ from guards.core.undone import (
     describe_unfinished_steps,
     describe_unused_preparations,
 )
-from guards.exits import Exit
 from guards.shared.naming import run_name_prefix
 from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
@@ -44,22 +43,37 @@ def stop_notices(situation: Situation) -> Iterator[Insight]:
             yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
         return
 
-    stopped_at = _stopped_at(situation)
-    if stopped_at is None or not has_work_left(situation.poll):
+    if not has_work_left(situation.poll):
         return
-
     unfinished_steps = list_unfinished_steps(situation)
-    change_times = [pool.spec_changed_at for pool in situation.poll.snapshot.pools if pool.spec_changed_at]
-    has_newer_spec = any(changed_at > stopped_at for changed_at in change_times)
-    if has_newer_spec and not unfinished_steps:
-        return  # the pending work comes from a later commit, not from the stop
-    yield _stop_notice(situation, stopped_at, unfinished_steps)
+    if stop_text := _describe_stop(situation, has_unfinished_steps=bool(unfinished_steps)):
+        yield _stop_notice(situation, (stop_text, *unfinished_steps))
 
 
-def _stop_notice(situation: Situation, stopped_at: datetime, unfinished_steps: list[str]) -> Insight:
+def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
+    """Say what was stopped and when, or return "" if the work that is left comes from a later commit."""
+    record = situation.request_record
+    run = situation.run
+    snapshot = situation.poll.snapshot
+    if record.stopped_at:
+        stopped_at = record.stopped_at
+        stop_text = describe_stop(situation.poll, record)
+        if not stop_text and not (has_unfinished_steps and record.run_ending is Ending.STOPPED):
+            return ""
+        if stop_text and are_all_pools_gated(snapshot):  # without the gate, the rollout goes on
+            return f"{stop_text[0].upper()}{stop_text[1:]}"
+    elif run and run.result and run.result.is_stop:  # an earlier release has recorded no stop in the Lease
+        stopped_at = run.ended_at or run.created_at
+        has_newer_spec = any(pool.spec_changed_at and pool.spec_changed_at > stopped_at for pool in snapshot.pools)
+        if has_newer_spec and not has_unfinished_steps:
+            return ""
+    else:
+        return ""
+    return f"The last run was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC"
+
+
+def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
     is_gated = are_all_pools_gated(situation.poll.snapshot)
-    subject = "The rollout" if is_gated else "The last run"  # without the gate, the rollout goes on
-    details = (f"{subject} was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC", *unfinished_steps)
     if finishable_replacements(situation):
         headline = "The rollout was stopped in the middle of a machine"
     else:
@@ -79,37 +93,6 @@ def _stop_notice(situation: Situation, stopped_at: datetime, unfinished_steps: l
         details=details,
         remedies=remedies,
     )
-
-
-def _stopped_at(situation: Situation) -> datetime | None:
-    """Return the time of the stop that is in force, or None.
-
-    A run of an earlier release does not record a stop in the Lease, so its Workflow is consulted instead. Nor does it
-    clear a recorded stop, so a stop no longer counts once such a run has followed it.
-    """
-    workflow_stopped_at = _workflow_stopped_at(situation)
-    request_record = situation.request_record
-    if request_record.run_ending is not Ending.STOPPED or request_record.stopped_at is None:
-        return workflow_stopped_at
-    if workflow_stopped_at is None and _is_stop_superseded(situation, request_record.stopped_at):
-        return None
-    return request_record.stopped_at
-
-
-def _workflow_stopped_at(situation: Situation) -> datetime | None:
-    run = situation.run
-    if run and run.result and run.result.is_stop:
-        return run.ended_at or run.created_at
-    return None
-
-
-def _is_stop_superseded(situation: Situation, stopped_at: datetime) -> bool:
-    """Return whether a run has ended since the stop, and either succeeded or was from an earlier release."""
-    last_run = situation.lease_state.last_run
-    if last_run is None or last_run.recorded_at <= stopped_at:
-        return False
-    # Only an earlier release lacks `stop --after-machine`.
-    return last_run.exit == Exit.DONE or not supports_stop_after_machine(situation)
 
 
 def finishable_replacements(situation: Situation) -> list[Replacement]:

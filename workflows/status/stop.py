@@ -71,7 +71,7 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
     snapshot = situation.poll.snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
-        return with_generation(with_stop(record, snapshot.server_time), snapshot)
+        return with_generation(with_stop(record, snapshot.server_time, snapshot), snapshot)
 
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)

@@ -12,6 +12,7 @@ from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Pool
+from guards.core.observations import Stop
 from guards.core.poll import (
     Poll,
     is_available,
@@ -26,7 +27,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
-    workflow = replace(poll.run_state.workflow, is_stopping=False)
+    workflow = replace(poll.run_state.workflow, is_stopping=False, earlier_stop=Stop())
     # Forget what belongs to the current run. In a read-only state, the gate computes no waits of its own.
     run_state = replace(
         poll.run_state,

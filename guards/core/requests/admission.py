@@ -8,8 +8,8 @@ A run is declined in one of two ways:
 
 - It is *superseded*, and ends successfully, if something else has taken its place. For example, the run for generation
   7 has failed, and the event for generation 7 is delivered again.
-- It is *refused*, and fails with the command to start a run, if a person must decide. For example, generation 8 has had
-  no run, but an operator stopped the rollout after that change.
+- It is *refused*, and fails with the command to start a run, if a person must decide. For example, generation 8 only
+  scales the control plane, and an operator has stopped the rollout of the workers.
 
 Two stored values show what has had a run. The `RequestRecord` has the latest request, handled generation and stop.
 `LastRun` is the result of the latest run. A `Submission` says how and when the present run was created.
@@ -19,24 +19,23 @@ from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.last_run import LastRun
-from guards.core.model import Pool, Snapshot
+from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import (
     Origin,
     RequestRecord,
-    RolloutRequest,
     Submission,
+    are_specs_unchanged,
     control_plane_of,
-    fingerprint_specs,
     is_request_of_run,
     known_generation,
 )
 from guards.core.requests.continuation import next_run_name
+from guards.core.requests.stops import describe_stop, is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
-from guards.parameters import Scope
 from guards.shared.naming import RUN_RETENTION
 from guards.shared.remedies import new_run_remedy
 from guards.shared.rules import RuleId
@@ -48,7 +47,7 @@ def decline_unrequested_run(
     """Return the result of a run that must not begin, or None. `last_run` is the result that the Lease keeps."""
     if is_request_of_run(record, run.uid):
         return None  # already admitted: this check is repeated after a lost pod and after each wait
-    if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record):
+    if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record, poll.parameters):
         return _superseded_result(poll, "a commit, a stop or another run came after the backstop had created this run")
 
     control_plane = control_plane_of(poll.snapshot)
@@ -77,6 +76,8 @@ def _decline_triggered_run(
     if not _could_change_machines(poll):
         return None  # the run is harmless, even if its event is an old one
 
+    if is_all_work_stopped(poll, record):
+        return _refused_result(poll, "stopped", describe_stop(poll, record))
     if _predates_a_stop(control_plane, record, run):
         return _refused_result(
             poll, "stopped", f"the rollout was stopped after {control_plane} had changed, so it stays held"
@@ -140,17 +141,9 @@ def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | 
     request = record.request
     if request is None or not is_request_of_run(record, poll.parameters.workflow_uid):
         return None
-    if request.submission.origin is not Origin.BACKSTOP or _are_specs_unchanged(request, poll.snapshot):
+    if request.submission.origin is not Origin.BACKSTOP or are_specs_unchanged(request, poll.snapshot):
         return None
     return _refused_result(poll, "new-run", "the specs have changed since the backstop started this run")
-
-
-def _are_specs_unchanged(request: RolloutRequest, snapshot: Snapshot) -> bool:
-    """Return whether the pools in the request's scope still have the specs that it was made for."""
-    specs = fingerprint_specs(snapshot)
-    if request.scope is not Scope.WORKERS and specs.control_plane != request.spec_fingerprints.control_plane:
-        return False
-    return request.scope is Scope.CONTROL_PLANE or specs.workers == request.spec_fingerprints.workers
 
 
 def _superseded_result(poll: Poll, why: str) -> Result:

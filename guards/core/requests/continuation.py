@@ -6,7 +6,7 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
   only for the specs that it was started for.
 - With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
 
-The backstop never continues after a stop, a failure or a repair run. Each of its executions is called a "pass".
+The backstop never continues a stopped pool, a failure or a repair run. Each of its executions is called a "pass".
 
 The `RequestRecord` keeps the last run's request (who started it, with which arguments, for which specs) and its ending.
 `request.scope` is what that run covered. `request.requested_scope` is what a person or the trigger first asked for.
@@ -35,9 +35,10 @@ from guards.core.request_record import (
     with_generation,
     with_request,
 )
+from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.parameters import Scope
+from guards.parameters import Parameters, Scope
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts
 
@@ -78,6 +79,8 @@ def arguments_of_next_run(
         return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
     if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
+    if is_all_work_stopped(poll, record):
+        return None
     if request and not _allows_another_run(request, record, snapshot, lease_state):
         return None
 
@@ -126,10 +129,9 @@ def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
 def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
     """Return whether the work left comes from a commit to the workers, or from a certificate rotation.
 
-    False for the work that a stopped or failed run has left, and for machines outside the scope that a person
-    chose.
+    False for the work that a failed run has left, and for machines outside the scope that a person chose.
     """
-    if record.run_ending in (Ending.STOPPED, Ending.FAILED):
+    if record.run_ending is Ending.FAILED:
         return False
 
     control_plane = control_plane_of(poll.snapshot)
@@ -172,8 +174,8 @@ def have_specs_settled(snapshot: Snapshot) -> bool:
     return all(snapshot.server_time - changed_at >= SPEC_QUIET_PERIOD for changed_at in change_times)
 
 
-def count_outdated(snapshot: Snapshot) -> int:
-    return sum(bool(machine.outdated_reasons) for machine in snapshot.machines)
+def count_outdated(snapshot: Snapshot, scope: Scope) -> int:
+    return sum(bool(machine.outdated_reasons) for machine in snapshot.machines if scope in (Scope.ALL, machine.scope))
 
 
 def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> int:
@@ -183,7 +185,7 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
         return 0
     if record.run_ending is Ending.HOLD:
         return 0  # the operator's hold annotation has ended the run
-    if count_outdated(snapshot) < request.outdated_count:
+    if count_outdated(snapshot, request.scope) < request.outdated_count:
         return 0
 
     have_workers_changed = fingerprint_specs(snapshot).workers != request.spec_fingerprints.workers
@@ -192,13 +194,15 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
     return request.no_progress_run_count + 1
 
 
-def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
+def next_run_name(snapshot: Snapshot, record: RequestRecord, parameters: Parameters) -> str:
     """Return the name for the backstop's next run, which contains a hash of the facts that justify the run.
 
     Preflight computes the name again. If it differs, a commit, a stop or another run came in between, and the run ends.
+    `parameters` are those of that run, which in watch mode reads only the pools in its scope.
     """
     earlier_run = record.request.submission.uid if record.request else ""
-    fingerprints = fingerprint_specs(snapshot)
+    pools = tuple(pool for pool in snapshot.pools if parameters.reads(pool.scope))
+    fingerprints = fingerprint_specs(replace(snapshot, pools=pools))
     facts = [snapshot.cluster.uid, earlier_run, str(record.run_ending), str(record.waiting_since)]
     return run_name_prefix(snapshot.cluster.name) + fingerprint(
         *facts, fingerprints.control_plane, fingerprints.workers

@@ -10,6 +10,7 @@ The trigger starts a run for each change of the control plane, and passes its `m
 
 from dataclasses import replace
 
+from guards.core.observations import machine_spec
 from guards.core.poll import Poll
 from guards.core.request_record import (
     HARMLESS_ENDINGS,
@@ -25,6 +26,7 @@ from guards.core.request_record import (
     with_request,
 )
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress
+from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.parameters import Scope
 
@@ -37,8 +39,8 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
     snapshot = poll.snapshot
     parameters = poll.parameters
     if submission.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
-        # A restored Cluster has no status at first. Record no request for it: that would erase an operator's
-        # earlier stop, and the backstop could then continue the rollout.
+        # A restored Cluster has no status at first. Record no request for it: that would erase how the
+        # last run ended, and the backstop could then continue the rollout.
         return with_generation(record, snapshot, int(parameters.tcp_generation))
 
     request = _new_request(poll, record, submission)
@@ -71,8 +73,9 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         requested_scope=requested_scope,
         spec_fingerprints=fingerprint_specs(snapshot),
         is_repair=parameters.repair or bool(parameters.repair_machines),
-        outdated_count=count_outdated(snapshot),
+        outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
+        pools={pool.reference: (pool.generation, machine_spec(snapshot, pool)) for pool in snapshot.pools},
     )
 
 
@@ -93,7 +96,7 @@ def record_declined_run(poll: Poll, record: RequestRecord, submission: Submissio
 
 
 def _must_keep_ending(poll: Poll, record: RequestRecord) -> bool:
-    """Return whether the last run was stopped, or has left only workers, which the backstop may still continue."""
-    if record.run_ending is Ending.STOPPED:
+    """Return whether a stop holds the work anyway, or only workers are left, which the backstop may still continue."""
+    if record.run_ending is Ending.STOPPED or is_all_work_stopped(poll, record):
         return True
     return record.run_ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}

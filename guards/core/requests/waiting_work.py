@@ -24,10 +24,11 @@ from guards.core.request_record import (
     RECOVERED_TOPIC,
     Ending,
     RequestRecord,
-    fingerprint_specs,
+    are_specs_unchanged,
 )
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.notices import START_GRACE, BackstopNotice
+from guards.core.requests.stops import describe_stop, held_pools
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run
@@ -40,7 +41,6 @@ from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
 
 _ENDING_TEXTS = {
     Ending.FAILED: "the last run failed",
-    Ending.STOPPED: "the rollout was stopped",
     Ending.CHANGED: "the last run left a later change to the next one",
     Ending.LOST_POD: "the last run lost its pod",
     Ending.FULL: "the last run's Workflow was full",
@@ -73,7 +73,7 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     next_run = _predict_next_run(poll, lease_state)
     idle_state = _describe_idle_state(poll, record, next_run)
     replacement_texts = _describe_open_replacements(poll)
-    is_stopped = record.run_ending is Ending.STOPPED
+    is_stopped = bool(held_pools(poll, record))
 
     text = f"{idle_state.reason}: {_summarize_work(poll, replacement_texts)}"
     remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
@@ -109,9 +109,12 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
     if record.run_ending is Ending.HOLD and poll.snapshot.cluster.hold_annotation is None:
         return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
 
+    request = record.request
+    have_specs_changed = request is not None and not are_specs_unchanged(request, poll.snapshot)
+    if stop_text := describe_stop(poll, record):
+        is_announced_by_run = record.run_ending is Ending.STOPPED and not have_specs_changed
+        return _IdleState(ENDED_TOPIC if is_announced_by_run else HELD_TOPIC, stop_text)
     if record.run_ending in _ENDING_TEXTS:
-        request = record.request
-        have_specs_changed = request is not None and request.spec_fingerprints != fingerprint_specs(poll.snapshot)
         is_announced_by_run = not have_specs_changed or record.run_ending is Ending.CHANGED
         topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
         return _IdleState(topic, _ENDING_TEXTS[record.run_ending])

@@ -89,8 +89,9 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
 def _classify_deliberate_end(result: Result) -> Ending:
     """Classify the result of a step that has itself decided to end the run.
 
-    Two rules end a run without a failure: `hold`, if an operator has put the rollout on hold, and `new-run`, if another
-    run must continue the rollout. If the result cites any second rule, it still counts as a failure.
+    Three rules end a run without a failure: `hold`, if an operator has put the rollout on hold, `stopped`, if only
+    stopped pools are left, and `new-run`, if another run must continue the rollout. If the result cites any second
+    rule, it still counts as a failure.
     """
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
@@ -102,7 +103,7 @@ def _classify_deliberate_end(result: Result) -> Ending:
 
     if cause.rule == "hold":
         return Ending.HOLD
-    if cause.rule == "new-run":
+    if cause.rule in ("new-run", "stopped"):
         return Ending.FULL if cause.key == WORKFLOW_FULL_KEY else Ending.CHANGED
     return Ending.FAILED
 

@@ -13,6 +13,7 @@ from guards.kube.capi.base_pool import build_base_pool
 from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane
+from guards.kube.capi.fingerprints import hash_json
 from guards.kube.capi.machines import ParsedMachine
 from guards.kube.capi.parsed_objects import ParsedObjects
 from guards.kube.capi.rows import ParsedPool
@@ -54,6 +55,7 @@ def build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects, 
     """Build the control plane's Pool from its parsed object and its adapter's assessment."""
     adapter = _adapter_for(control_plane)
     state = control_plane.control_plane_state
+    infrastructure = state.infrastructure
     remediating = []
     if adapter.remediates_itself:
         remediating = [
@@ -63,6 +65,10 @@ def build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects, 
         build_base_pool(control_plane, Scope.CONTROL_PLANE),
         unknown_state_reasons=(*objects.unknown_template_reasons, *assessment.unknown),
         version=state.version,
+        control_plane_spec={
+            "template": hash_json([infrastructure.kind_and_group, infrastructure.name, str(state.rollout_after)]),
+            f"config/{control_plane.api_version}": state.config_hash,
+        },
         health_problems=state.health_problems,
         etcd_healthy=state.etcd_healthy,
         cert_rotation_lead_time=state.rotates_before,

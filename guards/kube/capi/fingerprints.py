@@ -17,6 +17,14 @@ from typing import Any
 _HASH_CHARS = 32  # 128 bits
 SHORT_HASH_CHARS = 8
 """The number of characters of a fingerprint that a message shows."""
+_KUBEADM_FIELDS_WITHOUT_ROLLOUT = (
+    ("clusterConfiguration", "controlPlaneEndpoint"),
+    ("clusterConfiguration", "dns"),
+    ("clusterConfiguration", "apiServer", "timeoutForControlPlane"),
+    ("initConfiguration", "timeouts", "controlPlaneComponentHealthCheckSeconds"),
+    ("joinConfiguration", "timeouts", "controlPlaneComponentHealthCheckSeconds"),
+    ("joinConfiguration", "discovery"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +55,17 @@ def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
             hashes[key] = hash_json(normalized)
         empty_paths.update(_empty_paths(value, key))
     return Fingerprints(hashes, frozenset(empty_paths))
+
+
+def kubeadm_config_hash(config: dict[str, Any]) -> str:
+    """Hash a KubeadmConfigSpec, without the fields that Cluster API's `PrepareKubeadmConfigsForDiff` ignores."""
+    spec = _without_empty_fields(config)  # a copy
+    for *parents, name in _KUBEADM_FIELDS_WITHOUT_ROLLOUT:
+        parent = spec
+        for key in parents:
+            parent = parent.get(key, {})
+        parent.pop(name, None)
+    return hash_json(_without_empty_fields(spec))
 
 
 def _normalize_field(name: str, value: Any) -> Any:

@@ -105,7 +105,7 @@ class ClusterPass:
             return
 
         poll = build_first_poll(snapshot, lease_state, parameters)
-        record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run)
+        record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run, snapshot)
         has_unfinished_request = record.request is not None and record.run_ending is None
         if runs or has_unfinished_request:
             yield self._notify_if_stalled(poll, record, runs, lease_state)

@@ -52,28 +52,28 @@ class IdleCluster:
             return BackstopReport("a run or a stop came during this pass")
         if record.waiting_since is None:
             return BackstopReport("has nothing to do")
-        if may_start and self._start_run(record):
-            return BackstopReport(f"started {next_run_name(self.poll.snapshot, record)}", is_noteworthy=True)
+        if may_start and (run_name := self._start_run(record)):
+            return BackstopReport(f"started {run_name}", is_noteworthy=True)
 
         notice = waiting_work.waiting_work_notice(self.poll, record, self.lease_state)
         if notice:
             return self.sender.send_if_due(self.poll, record, notice)
         return BackstopReport("has just changed")
 
-    def _start_run(self, record: RequestRecord) -> bool:
-        """Create the run that has been asked for, if its preflight would pass. Return whether it exists now."""
+    def _start_run(self, record: RequestRecord) -> str:
+        """Create the run that has been asked for, if its preflight would pass. Return its name, or else ""."""
         arguments = arguments_of_next_run(self.poll, record, self.lease_state, self.backstop.starts)
         if arguments is None:
-            return False
+            return ""
 
         snapshot = self.poll.snapshot
         namespace = self.backstop.workflow_namespace
         run_poll = build_first_poll(snapshot, self.lease_state, read_parameters({**self.settings, **arguments}))
         preflight_result = preflight(run_poll, self.lease_state, newer_run=None, holder=None)
         if preflight_result.decision is not Decision.ROLL:
-            return False
+            return ""
 
-        name = next_run_name(snapshot, record)
+        name = next_run_name(snapshot, record, run_poll.parameters)
         target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
         body = build_run_workflow({"name": name}, namespace, target | arguments, self.backstop.instance_id)
         body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
@@ -81,7 +81,7 @@ class IdleCluster:
         with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
             self.api.create(WORKFLOW, namespace, body)
         self._replace_record(record, replace(record, pending_run_name=name))
-        return True
+        return name
 
     def _replace_record(self, before: RequestRecord, after: RequestRecord) -> bool:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""

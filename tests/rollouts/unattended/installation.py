@@ -1,6 +1,7 @@
 """An installation that nobody watches: the Sensor, the backstop, a receiver, and what people do now and then."""
 
 import copy
+import json
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -36,7 +37,9 @@ class Installation(Argo):
 
     read_limiter = Client.read_limiter
 
-    def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
+    def __init__(
+        self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, workers=None, **settings
+    ):
         """`starts` is the backstop's parameter, or None without a backstop."""
         self.starts, self.has_trigger = starts, has_trigger
         self.unbootable, self.expiries, self.pings = set(), {}, []
@@ -44,7 +47,7 @@ class Installation(Argo):
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
         settings = SETTINGS | {"controlPlaneProvider": provider} | settings
         super().__init__(
-            settings, provider=provider, seed=seed, workers={"w": 2}, enforce=settings["enforce"] == "true"
+            settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true"
         )
         self.referee = RequestJudge(self)
         self.send_event()
@@ -136,6 +139,24 @@ class Installation(Argo):
         if "cp" in pools and not is_lost:
             self.send_event()
 
+    def push_revert(self, pool: str) -> None:
+        """Give the pool the spec of its oldest machine again."""
+        config = self.machines(self.pool(pool))[0].template.config
+        if config == self.pool(pool).template.config or config == "expiring":
+            return
+        self.note(f"revert of {pool}")
+        self.change_pool_spec(pool, config=config)
+        self.referee.committed([pool])
+        if pool == "cp":
+            self.send_event()
+
+    def push_replicas(self, pool: str, replicas: int) -> None:
+        self.note(f"{pool} is scaled to {replicas}")
+        self.scale(pool, replicas)
+        self.referee.scaled(pool)
+        if pool == "cp":
+            self.send_event()
+
     def default_machine_timings(self, machine):
         plan = super().default_machine_timings(machine)
         if self.unbootable and self.pool(machine.rpartition("-")[0]).template in self.unbootable:
@@ -191,7 +212,10 @@ class Installation(Argo):
         finally:
             self.client = "step"
         self.note(f"stop {flags}: {output}")
-        if output.exit == 0:
+        is_between_runs = "Nothing was changed" not in output.text and not all(
+            each.up_to_date for each in self.machines()
+        )
+        if output.exit == 0 or is_between_runs:
             self.referee.stopped()
         return output.text
 
@@ -244,6 +268,18 @@ class Installation(Argo):
             lease.annotations.pop("capi-rollout/request", None)
             self.touch(lease)
         self.referee.forgot()
+
+    def store_as_earlier_release(self) -> None:
+        """Leave the record of a stop as a release that stored no specs would have."""
+        lease = self.find("Lease", LEASE)
+        record = json.loads(lease.annotations["capi-rollout/request"])
+        assert record["ending"] == "stopped"
+        self.note("the stop is from an earlier release")
+        del record["stop"]
+        (record["request"] or {}).pop("pools", None)
+        lease.annotations["capi-rollout/request"] = json.dumps(record)
+        self.touch(lease)
+        self.referee.stored_by_earlier_release()
 
     # Observations
 

@@ -4,6 +4,10 @@
 2. A commit that does not boot costs one machine.
 3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
+5. A stop applies to the spec that each pool has at that moment. It ends for a pool whose machines get a new spec, and
+   for the pools in the scope of a person's later run that passes preflight. One that an earlier release has stored
+   ends only by such a run. No machine leaves a stopped pool, except by a repair or as the successor that a retry names,
+   and no automatic run takes a worker past a stopped control plane.
 """
 
 import re
@@ -13,6 +17,7 @@ from dataclasses import dataclass
 from guards.shared.naming import STOP_AFTER_MACHINE
 from tests.support.rollouts.lab import DAY, HOUR
 
+PEOPLE = ("person", "workflow")
 STOPS = ("stop", "terminate", "delete")
 ACCIDENTS = ("lost-pod", "full")
 OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
@@ -32,7 +37,12 @@ class RequestJudge:
         self.site = site
         self.last_change = 0.0
         self.request: Request | None = None
-        self.is_stopped = False
+        self.stopped_pools: set[str] = set()
+        self.stopped_by_earlier_release: set[str] = set()
+        self._lifting_run = None
+        """A person's run that has begun since the last stop, until its preflight is over."""
+        self._stoppable_run = None
+        """The run whose end in Argo would be a new stop. Nothing can record that for a run whose pods cannot start."""
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -47,12 +57,21 @@ class RequestJudge:
 
     def specs(self) -> dict:
         """Return what Git asks of each pool. Only a ClusterClass changes versions here, and for both pools."""
-        control_plane, workers = self.site.control_plane.template, self.site.pool("w").template
-        return {"cp": (control_plane, self._rotations), "w": (workers.config, control_plane.version)}
+        control_plane = self.site.control_plane.template
+        specs = {pool.name: (pool.template.config, control_plane.version) for pool in self.site.pools()}
+        return specs | {"cp": (control_plane, self._rotations)}
 
     def committed(self, pools) -> None:
+        """The machines of these pools have got a new spec."""
+        self._check_grants()
+        self.stopped_pools -= set(pools)
         self.new_changes |= set(pools)
         if "cp" in pools:
+            self.has_new_commit, self._committed_at = True, self.site.seconds
+
+    def scaled(self, pool: str) -> None:
+        """Any edit of the control plane triggers a run, which may roll out whatever is not stopped."""
+        if pool == "cp":
             self.has_new_commit, self._committed_at = True, self.site.seconds
 
     def rotated(self) -> None:
@@ -63,22 +82,49 @@ class RequestJudge:
     def stopped(self) -> None:
         """`stop` withdraws all that was asked for, except by a person's queued run."""
         self._check_grants()
-        self.request, self.is_stopped, self.has_new_commit = None, True, False
+        self.request, self.has_new_commit = None, False
         self.allowed.clear()
+        self._stop_every_pool()
+
+    def _stop_every_pool(self) -> None:
+        self.stopped_pools, self._lifting_run, self._stoppable_run = set(self.specs()), None, None
+
+    def stored_by_earlier_release(self) -> None:
+        self.stopped_by_earlier_release = set(self.specs())
+
+    def is_stopped(self, pool: str) -> bool:
+        return pool in self.stopped_pools | self.stopped_by_earlier_release
+
+    def _follow_stops(self) -> None:
+        """Notice that a person's run has passed preflight, and that somebody has ended a run in Argo."""
+        run = self._lifting_run
+        if run and any(
+            node["templateName"] == "preflight" and node["phase"] == "Succeeded" for node in run.nodes.values()
+        ):
+            in_scope = {name for name in self.specs() if run.parameters.covers(self.site.pool(name).scope)}
+            self.stopped_pools -= in_scope
+            self.stopped_by_earlier_release -= in_scope
+            self._lifting_run = None
+        if self._stoppable_run and self._stoppable_run.ending in STOPS:
+            self._stop_every_pool()
 
     def forgot(self) -> None:
-        self.request = None
+        self.request, self.stopped_pools, self.stopped_by_earlier_release = None, set(), set()
         self.has_new_commit |= self.site.seconds - self._committed_at < DAY
 
     def began(self, run) -> None:
+        self._follow_stops()
         specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
         self.allowed[run.name] = {}
         if run.creator == "backstop":
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
         if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
             return
+        self._stoppable_run = run if self.site.can_pull else None
+        if run.creator in PEOPLE and not run.parameters.repair and not run.parameters.repair_machines:
+            self._lifting_run = run
         if self._is_new_request(run):
-            self.request, self.is_stopped = Request(run, specs), False
+            self.request = Request(run, specs)
             self.allowed[run.name] = specs
             if self._is_latest(run) and self.site.can_pull:
                 self.new_changes -= set(specs)
@@ -93,12 +139,12 @@ class RequestJudge:
         return not generation or int(generation) == self.site.control_plane.generation
 
     def _is_new_request(self, run) -> bool:
-        if run.creator in ("person", "workflow"):
+        if run.creator in PEOPLE:
             return True
         if self.has_new_commit and self.site.has_trigger:
             return True
         is_opted_in = run.creator == "backstop" and self.site.starts == "all" and self.site.has_trigger
-        return is_opted_in and bool(self.new_changes) and not self.is_stopped
+        return is_opted_in and bool(self.new_changes)
 
     def _is_continuation(self, run) -> bool:
         if run.creator != "backstop" or self.site.starts == "lost-events" or self.request is None:
@@ -113,23 +159,31 @@ class RequestJudge:
                 return  # a continuation that did not begin leaves the request as it was
             was_held = run.exit == 3 and "[hold]" in run.sentence
             self.request.may_continue = run.ending in ACCIDENTS or was_held
-            self.is_stopped = run.ending in STOPS
 
     def _check_grants(self) -> None:
         site = self.site
+        self._follow_stops()
         for grant in site.grants[self._grants :]:
             self._grants += 1
             self._waits_since, self.last_change = None, site.seconds
             name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
             follows_commit = bool(allowed) and self.has_new_commit and site.has_trigger
             assert allowed.get(name) == self.specs()[name] or follows_commit, f"nobody asked for {grant.machines}"
+            self._check_stop(grant)
+
+    def _check_stop(self, grant) -> None:
+        run = next(run for run in reversed(self.site.runs) if run.name == grant.run)
+        if run.parameters.repair or set(grant.machines) & set(run.parameters.repair_machines):
+            return
+        assert not self.is_stopped(grant.pool.name), f"{grant.machines} left a stopped pool"
+        if run.creator not in PEOPLE and self.is_stopped("cp"):
+            control_plane = self.site.machines(self.site.control_plane)
+            assert all(machine.up_to_date for machine in control_plane), f"{grant.machines} passed the control plane"
 
     def check(self) -> None:
         machines = [(machine.name, machine.is_reported_ready()) for machine in self.site.machines()]
         if machines != self._machines:
             self._machines, self.last_change = machines, self.site.seconds
-        if self.site.converged:
-            self.is_stopped = False  # nothing is left of what was stopped
         self._check_grants()
         self._check_cost()
         self._check_silence()

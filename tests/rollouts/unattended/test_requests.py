@@ -68,8 +68,8 @@ def test_a_new_request_ends_a_stop(install, how):
     site = install("lost-events" if how == "lost-event" else None)
     run = stopped(site)
     {
-        "commit": lambda: site.push("cp"),
-        "lost-event": lambda: site.push("cp", is_lost=True),
+        "commit": lambda: site.push("cp", "w"),
+        "lost-event": lambda: site.push("cp", "w", is_lost=True),
         "submit": site.submit,
         "tcpGeneration": lambda: site.submit(tcpGeneration=run.parameters.tcp_generation),
         "resubmit": lambda: site.resubmit(run),

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from guards.core.last_run import LastRun
+from guards.core.observations import machine_spec
 from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, fingerprint_specs
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
@@ -50,7 +51,8 @@ def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **change
         scope=scope,
         requested_scope=scope,
         spec_fingerprints=fingerprint_specs(seen()),
-        outdated_count=2,
+        outdated_count=2 if scope is Scope.ALL else 1,
+        pools={each.reference: (each.generation, machine_spec(seen(), each)) for each in seen().pools},
     )
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
     return RequestRecord(**uids, handled_generation=2, request=replace(request, **changes), run_ending=ending)

@@ -40,12 +40,17 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
 
 
 def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
-    """Withhold the permit while the Cluster has the hold annotation, or an object of the rollout is paused."""
+    """Withhold the permit while the Cluster has the hold annotation, the pool is stopped, or an object is paused."""
     poll = request.poll
     cluster = request.poll.snapshot.cluster
     if cluster.hold_annotation is not None:
         remedies = commands.remove_hold_remedy(poll), suggest_rerun(commands.submit(poll))
         yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold_annotation!r}", remedies=remedies)
+
+    is_named = any(machine.name in poll.parameters.repair_machines for machine in request.removal.machines)
+    if poll.is_stopped(request.pool) and not is_named:
+        remedy = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
+        yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names
     if paused:

@@ -93,11 +93,11 @@ def _find_next_plan(poll: Poll, step: Scope) -> PoolGatePlan | None:
 def _findings_for_awaited_repairs(poll: Poll, next_plan: PoolGatePlan | None) -> Iterator[Finding]:
     """Ask for a new run if this run waits for a repair that it may not permit itself.
 
-    That happens if the failed machine is outside the run's scope (rule `scope`), or if its pool's template has changed
-    during the run (rule `new-run`).
+    That happens if the failed machine is outside the run's scope (rule `scope`), if its pool's template has changed
+    during the run (rule `new-run`), or if its pool is stopped (rule `stopped`).
     """
     for pool_plan in plan(poll):
-        if not pool_plan.blocking_finding or pool_plan.blocking_finding.rule not in ("scope", "new-run"):
+        if not pool_plan.blocking_finding or pool_plan.blocking_finding.rule not in ("scope", "new-run", "stopped"):
             continue
         for removal in pool_plan.removals:
             has_priority = bool(removal.machines) and precedes_control_plane(poll, pool_plan.pool, removal)

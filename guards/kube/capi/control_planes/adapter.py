@@ -73,6 +73,8 @@ class ControlPlaneState:
 
     None if this provider's adapter does not compare configurations.
     """
+    config_hash: str = ""
+    """A hash of the bootstrap configuration, without the fields that outdate no machine. It varies by API version."""
     rollout_after: datetime | None = None
     stale_reason: str = ""
     """The reason why the control plane's conditions may not reflect its current spec yet. Empty if they do."""

@@ -22,6 +22,7 @@ from guards.kube.capi.control_planes.adapter import (
     DeleteGate,
 )
 from guards.kube.capi.control_planes.kubeadm_removal import is_expendable, predict_removal_order
+from guards.kube.capi.fingerprints import kubeadm_config_hash
 from guards.kube.capi.references import parse_reference
 from guards.kube.capi.scaling import scaling_blocked_reason
 from guards.kube.fields import get_dict, get_int, get_time, require_str
@@ -61,6 +62,7 @@ class KubeadmAdapter(Adapter):
             etcd_healthy=has_seen_current_spec and is_etcd_healthy,
             health_problems=tuple(_health_problems(health_conditions)),
             blocked_reason=scaling_blocked_reason(control_plane, self.version),
+            config_hash=kubeadm_config_hash(get_dict(control_plane, *_CONFIG_PATH)),
             rollout_after=get_time(control_plane, *self.rollout_after_path),
             stale_reason=stale_reason,
             rolling_out=conditions.get("RollingOut", MISSING_CONDITION).status is Ready.TRUE,

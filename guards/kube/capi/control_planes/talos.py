@@ -14,7 +14,12 @@ from guards.kube.capi.control_planes.adapter import (
     ControlPlaneMachine,
     ControlPlaneState,
 )
-from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
+from guards.kube.capi.fingerprints import (
+    find_empty_field_mismatches,
+    hash_json,
+    talos_config_differences,
+    talos_fingerprints,
+)
 from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.capi.scaling import control_plane_blocked_reason
 from guards.kube.fields import get_dict, require_str
@@ -39,13 +44,15 @@ class TalosAdapter(Adapter):
     def read(self, control_plane: Object) -> ControlPlaneState:
         for field in self.required_reference_fields:
             require_str(control_plane, *self.infrastructure_path, field)
+        config = talos_fingerprints(get_dict(control_plane, *CONFIG_PATH))
         return ControlPlaneState(
             version=require_str(control_plane, *self.version_path),
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
             etcd_healthy=_is_etcd_healthy(control_plane),
             health_problems=tuple(_health_problems(control_plane)),
             blocked_reason=control_plane_blocked_reason(control_plane),
-            config=talos_fingerprints(get_dict(control_plane, *CONFIG_PATH)),
+            config=config,
+            config_hash=hash_json(config.hash_by_field),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:

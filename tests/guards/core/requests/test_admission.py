@@ -8,7 +8,7 @@ from guards.core.requests.admission import decline_unrequested_run, refuse_outda
 from guards.core.requests.continuation import next_run_name
 from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.parameters import Scope
-from tests.support.core.builders import CP, WORKERS, after
+from tests.support.core.builders import CP, WORKERS, after, parameters
 from tests.support.core.requests import last_run, polled, recorded, seen, submission
 
 EVENT = submission(Origin.TRIGGER, "event")
@@ -64,7 +64,7 @@ def test_which_events_are_declined(case):
 
 
 def test_the_backstops_run_needs_the_state_for_which_it_was_created():
-    run = submission(Origin.BACKSTOP, next_run_name(seen(), recorded()))
+    run = submission(Origin.BACKSTOP, next_run_name(seen(), recorded(), parameters()))
     assert verdict(seen(), recorded(), run) is None
     for state in (seen(template="b"), seen(generation=3), seen(uid="restored")):
         assert verdict(state, recorded(), run) == "superseded"

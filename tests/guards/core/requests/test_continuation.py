@@ -13,7 +13,7 @@ from guards.core.requests.continuation import (
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.subcommand_parameters import BackstopStarts
-from tests.support.core.builders import CP, NOON, WORKERS, after
+from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.core.requests import polled, recorded, seen
 from tests.support.gate.polls import NEW, OLD, make_poll
 
@@ -29,7 +29,12 @@ CASES = {
     "a user's Workflow": (seen(), recorded(origin=Origin.OWN_WORKFLOW), None, None),
     "another Cluster": (seen(uid="other"), recorded(), None, None),
     "a restored etcd": (seen(restored="it went back"), recorded(), None, None),
-    "already started": (seen(), replace(recorded(), pending_run_name=next_run_name(seen(), recorded())), None, None),
+    "already started": (
+        seen(),
+        replace(recorded(), pending_run_name=next_run_name(seen(), recorded(), parameters())),
+        None,
+        None,
+    ),
     "two fruitless runs": (seen(), recorded(origin=Origin.BACKSTOP, no_progress_run_count=1), None, None),
     "a new control plane": (seen(generation=3), recorded(), None, None),
     "a new control plane outside the scope": (seen(generation=3), recorded(scope=WORKERS), WORKERS, WORKERS),
@@ -106,4 +111,6 @@ def test_an_enforced_cluster_gets_a_run_only_for_a_removal(workers, expected):
 
 
 def test_work_that_waits_anew_gets_another_name():
-    assert next_run_name(seen(), CLOSED) != next_run_name(seen(), replace(CLOSED, waiting_since=NOON))
+    assert next_run_name(seen(), CLOSED, parameters()) != next_run_name(
+        seen(), replace(CLOSED, waiting_since=NOON), parameters()
+    )

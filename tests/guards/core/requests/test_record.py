@@ -3,8 +3,10 @@
 from dataclasses import replace
 
 from guards.core import request_record
+from guards.core.observations import Stop
 from guards.core.request_record import ENDED_TOPIC, Ending, Origin, RequestRecord, fingerprint_specs, with_ending
 from guards.core.requests.lost_events import ControlPlaneGeneration
+from guards.parameters import SCOPES
 from tests.support.core.builders import CLUSTER, NOON, after
 from tests.support.core.requests import recorded, seen
 
@@ -29,8 +31,10 @@ def test_generation_is_recorded_only_for_a_known_control_plane():
     assert request_record.with_generation(RequestRecord(), replace(seen(), pools=())) == RequestRecord()
 
 
-def test_new_request_keeps_only_the_time_of_a_stop_and_unrelated_topics():
-    kept = RequestRecord(stopped_at=NOON, notified_at_by_topic={"expiry": NOON})
+def test_new_request_keeps_only_a_stop_and_unrelated_topics():
+    kept = RequestRecord(
+        stopped_at=NOON, stop=Stop({"MachineDeployment w": {"template": "a"}}), notified_at_by_topic={"expiry": NOON}
+    )
     earlier = replace(kept, run_ending=Ending.STOPPED, pending_run_name="run", waiting_since=NOON)
     earlier = request_record.with_notification(earlier, ENDED_TOPIC, NOON)
     assert set(earlier.notified_at_by_topic) == {"expiry", ENDED_TOPIC}
@@ -46,7 +50,7 @@ def test_only_the_requested_run_records_its_ending():
 
 def test_stop_of_any_run_is_recorded_and_outlasts_later_endings():
     stopped = with_ending(recorded(None), "other", Ending.STOPPED, after(0.5))
-    assert stopped == replace(recorded(Ending.STOPPED), stopped_at=NOON)
+    assert stopped == replace(recorded(Ending.STOPPED), stopped_at=NOON, stop=Stop(scopes=SCOPES))
     assert with_ending(stopped, "earlier", Ending.LOST_POD, after(9)) == stopped
 
 

@@ -1,0 +1,78 @@
+"""Decide what a stop holds between runs, which runs it binds, and which run ends it.
+
+A stop applies to the spec that each pool has at that moment, so it also covers pools that are up to date. Those hold
+nothing back: only a stopped pool with work is announced, and only a stopped control plane with machines to remove keeps
+the workers waiting.
+"""
+
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.plan import plan
+from guards.core.model import Pool
+from guards.core.observations import Stop
+from guards.core.poll import Poll
+from guards.core.request_record import RequestRecord, is_request_of_run, stop_of, stopped_pools, without_stop
+from guards.core.rollout.tracking.completion import is_outdated, outdated_machines_in
+from guards.core.wording import join_truncated
+from guards.parameters import Parameters, Scope
+from guards.shared.canary import pool_key
+
+
+def _has_removals(poll: Poll, pool: Pool) -> bool:
+    is_planned = any(pool_plan.pool.uid == pool.uid for pool_plan in plan(poll))
+    return is_planned or bool(outdated_machines_in(poll.snapshot, pool))
+
+
+def _has_work(poll: Poll, pool: Pool) -> bool:
+    replacing = {record.pool_key for record in open_replacements(poll) if record.removal_started_at}
+    return _has_removals(poll, pool) or pool_key(pool.scope, pool.name) in replacing
+
+
+def held_pools(poll: Poll, record: RequestRecord) -> list[Pool]:
+    """Return the stopped pools that have a machine to remove or an open replacement."""
+    return [pool for pool in stopped_pools(record, poll.snapshot) if _has_work(poll, pool)]
+
+
+def _other_pools_with_work(poll: Poll, record: RequestRecord) -> list[Pool]:
+    """Return the pools that are not stopped and may have work. A controller may not have seen a new spec yet."""
+    stopped = stopped_pools(record, poll.snapshot)
+    others = [pool for pool in poll.snapshot.pools if pool not in stopped]
+    return [pool for pool in others if is_outdated(poll.snapshot, pool) or _has_work(poll, pool)]
+
+
+def is_all_work_stopped(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether a stop holds work, and leaves none to a run of the trigger or the backstop."""
+    held = held_pools(poll, record)
+    if any(pool.scope is Scope.CONTROL_PLANE and _has_removals(poll, pool) for pool in held):
+        return True
+    return bool(held) and not _other_pools_with_work(poll, record)
+
+
+def describe_stop(poll: Poll, record: RequestRecord) -> str:
+    """Say which pools the stop holds, and which wait for those. Return "" if it holds none."""
+    held = [str(pool) for pool in held_pools(poll, record)]
+    if not held:
+        return ""
+    when = f" at {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else ""
+    text = f"the rollout of {join_truncated(held)} was stopped{when}"
+    waiting = [str(pool) for pool in _other_pools_with_work(poll, record)]
+    if waiting and is_all_work_stopped(poll, record):
+        text += f", and {join_truncated(waiting)} must wait for the control plane"
+    return text
+
+
+def stop_binding(record: RequestRecord, parameters: Parameters) -> Stop:
+    """Return the stop that this run must obey. A repair run takes only machines that are down."""
+    if record.request is None or not is_request_of_run(record, parameters.workflow_uid) or parameters.repair:
+        return Stop()
+    is_bound = record.request.submission.origin.is_automatic or record.request.is_repair
+    return stop_of(record) if is_bound else Stop()
+
+
+def record_passed_preflight(poll: Poll, record: RequestRecord) -> RequestRecord:
+    """End the stop in the scope of a person's ordinary run, unless the rollout was stopped again during preflight."""
+    request = record.request
+    if request is None or not is_request_of_run(record, poll.parameters.workflow_uid) or record.run_ending:
+        return record
+    if request.submission.origin.is_automatic or request.is_repair:
+        return record
+    return without_stop(record, poll.snapshot, request.scope)
