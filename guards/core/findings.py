@@ -54,6 +54,7 @@ def _shorten(finding: Finding) -> Finding:
         finding,
         text=truncate_bytes(finding.text, _MAX_TEXT_BYTES),
         gist=truncate_bytes(finding.gist, _MAX_TEXT_BYTES),
+        summary=truncate_bytes(finding.summary, _MAX_TEXT_BYTES),
     )
 
 

@@ -59,6 +59,8 @@ class Finding:
     """The cause without the details that soon go out of date, such as machine conditions. Empty if it has none."""
     key: str = dataclasses.field(default="", compare=False)
     """An ID among the findings of the same rule, such as the key of a wait or the waiver of a precondition."""
+    summary: str = dataclasses.field(default="", compare=False)
+    """The cause as a notification words it. Empty if `text` is short enough for that."""
 
     def __str__(self) -> str:
         return sentences.format_findings([self])

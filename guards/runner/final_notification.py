@@ -1,10 +1,10 @@
 """Notify of a run's result from the Workflow's exit handler, in case no earlier step has delivered it."""
 
-from collections.abc import Mapping
 from dataclasses import replace
 
 from guards.core.lease_state import LeaseState
 from guards.core.rollout.messages.notifications import Message, result_message
+from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.ports import Clock
@@ -22,12 +22,13 @@ def send_final_notification(
 
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
-    message = result_message(parameters, result, clock.now())
+    run_state = _stored_run_state(lease_state, parameters)
+    message = result_message(parameters, result, clock.now(), run_state)
     had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
     if had_nothing_to_do:
         return ""
 
-    confirmed_by_id = _stored_deliveries(lease_state, parameters)
+    confirmed_by_id = run_state.notification_delivery if run_state else {}
     is_confirmed = confirmed_by_id.get(message.id, False)
     may_be_duplicate = message.id in confirmed_by_id and not is_confirmed
     message = replace(message, repeat=may_be_duplicate)
@@ -68,10 +69,8 @@ def _send_until_deadline(clock: Clock, receiver: Receiver, alert: Message, *, is
         alert = replace(alert, repeat=not is_confirmed)
 
 
-def _stored_deliveries(lease_state: LeaseState | None, parameters: Parameters) -> Mapping[str, bool]:
-    """Return whether each message that this run's earlier steps attempted was confirmed, by message ID."""
-    if lease_state is None or lease_state.run_state is None:
-        return {}
-    if lease_state.saved_by_run_uid != parameters.workflow_uid:
-        return {}  # the state is that of another run
-    return lease_state.run_state.notification_delivery
+def _stored_run_state(lease_state: LeaseState | None, parameters: Parameters) -> RunState | None:
+    """Return the state that this run's earlier steps have stored, if any."""
+    if lease_state is None or lease_state.saved_by_run_uid != parameters.workflow_uid:
+        return None
+    return lease_state.run_state

@@ -23,6 +23,7 @@ from guards.core.lease_state import has_run_ended
 from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import current_notifications
 from guards.core.rollout.messages.notifications import Message, result_message
+from guards.core.rollout.messages.step_status import describe_up_to_date
 from guards.core.verdict import Result, Verdict
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
@@ -124,8 +125,11 @@ class Notifier:
 
         Otherwise the Workflow's final `report` step sends it.
         """
-        if has_run_ended(self._session.lock.lease_state, self._session.parameters.workflow_uid):
-            self._deliver(poll, result_message(poll.parameters, result, poll.now))
+        if not has_run_ended(self._session.lock.lease_state, self._session.parameters.workflow_uid):
+            return
+        # The state of the last step's machines says little about the whole run, so keep only the notes that follow it.
+        notes = result.sentence.removeprefix(describe_up_to_date(poll, self._session.scope)).removeprefix("; ")
+        self._deliver(poll, result_message(poll.parameters, replace(result, sentence=notes), poll.now, poll.run_state))
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
         """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""

@@ -8,6 +8,7 @@ A finding with two remedies reads like this:
     SUBJECT: CAUSE; next: INSTRUCTION: COMMAND; or as a last resort, INSTRUCTION: COMMAND [RULE]
 """
 
+import re
 import sys
 from collections.abc import Iterable, Sequence
 from itertools import chain
@@ -16,9 +17,14 @@ from typing import Protocol
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 from guards.shared.remedies import Remedy, sort_by_risk
 from guards.shared.remedy_wording import format_remedies
-from guards.shared.text import truncate_bytes
+from guards.shared.text import printable, split_clauses, truncate_bytes
 
 UNLIMITED = sys.maxsize
+MAX_PHONE_LINE_LENGTH = 220
+MAX_PHONE_LENGTH = 450
+"""The maximum number of characters with which a notification says what has happened."""
+_STEP_SEPARATOR = " · "
+_MORE_DETAILS_NOTE = "`explain` has more details"
 _MORE_REMEDIES_NOTE = "; `explain` lists more remedies"
 
 
@@ -81,7 +87,50 @@ def format_failure(findings: Sequence[FindingLike], label: str = "", limit: int 
 
 def format_success(summaries: Iterable[str]) -> str:
     """Join the summaries of a successful run's steps into the run's status message."""
-    return " · ".join(filter(None, summaries))
+    return _STEP_SEPARATOR.join(filter(None, summaries))
+
+
+def format_for_phone(texts: Iterable[str]) -> str:
+    """Return the first clause as a sentence, and each other on its own line, as far as `MAX_PHONE_LENGTH` allows.
+
+    The first clause of each text gets its room before any further clause, so that one long text hides no other.
+    The further lines get no full stop, because an error's text can end with a command.
+    """
+    lines: list[str] = []
+    openings: list[str] = []
+    for text in texts:
+        clauses = [clause for part in text.split(_STEP_SEPARATOR) for clause in split_clauses(part)]
+        shortened = [printable(as_sentence(_unnest(clause))[:-1], MAX_PHONE_LINE_LENGTH) for clause in clauses]
+        lines += shortened
+        openings += shortened[:1]
+
+    room = MAX_PHONE_LENGTH - len(_MORE_DETAILS_NOTE)
+    shown = set()
+    for line in dict.fromkeys([*openings, *lines]):
+        room -= len(line) + len("\n")
+        if room < 0:
+            lines.append(_MORE_DETAILS_NOTE)
+            shown.add(_MORE_DETAILS_NOTE)
+            break
+        shown.add(line)
+    first, line_break, others = "\n".join(line for line in dict.fromkeys(lines) if line in shown).partition("\n")
+    return f"{first}.{line_break}{others}" if first else ""
+
+
+def as_sentence(text: str) -> str:
+    """Add a full stop, and a capital letter unless the text begins with a name."""
+    first_word = text.split(" ", 1)[0].rstrip(",")
+    is_name = not (first_word.isalpha() and first_word.islower()) or first_word == "etcd"  # such as lab-cp-1
+    start = text[:1] if is_name else text[:1].upper()
+    return f"{start}{text[1:].rstrip('.:')}."
+
+
+def _unnest(text: str) -> str:
+    """Set off with a comma what is in parentheses within parentheses: `a (b (c))` becomes `a (b, c)`."""
+    count = 1
+    while count:
+        text, count = re.subn(r"(\([^()]*?) ?\(([^()]*)\)", r"\1, \2", text)
+    return text
 
 
 def separate_commands(finding: FindingLike) -> tuple[str, tuple[str, ...]]:

@@ -10,10 +10,11 @@ from typing import NamedTuple
 
 from guards.shared import remedy_wording, sentences
 from guards.shared.remedies import Purpose, Remedy, Risk
+from guards.shared.sentences import as_sentence
 from guards.shared.text import printable
 from workflows.live.hook_log import format_hook_log
 from workflows.live.situation import Situation
-from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, as_sentence, build_advice
+from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, build_advice
 
 COMMAND_INDENT = "      "
 """The indentation of a command."""

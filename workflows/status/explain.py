@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from guards.shared.remedies import Purpose, Remedy, sort_by_risk
+from guards.shared.sentences import as_sentence
 from guards.shared.text import printable, split_clauses
 from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
@@ -221,11 +222,3 @@ def _details_of(notice: Insight) -> list[str]:
 
 def _normalize(text: str) -> str:
     return text.rstrip(".").lower()
-
-
-def as_sentence(text: str) -> str:
-    """Add a full stop, and a capital letter unless the text begins with a name."""
-    first_word = text.split(" ", 1)[0].rstrip(",")
-    is_name = not first_word.isalpha() or first_word == "etcd"  # such as lab-cp-1
-    start = text[:1] if is_name else text[:1].upper()
-    return f"{start}{text[1:].rstrip('.:')}."

@@ -15,6 +15,7 @@ from guards.core.rollout.messages.notifications import (
     NotificationEvent,
     build_message,
 )
+from guards.core.rollout.messages.opening import describe_changes
 from guards.core.rollout.rules.pause_commands import unpaused_rolling_pools
 from guards.core.verdict import Finding, Verdict
 from guards.core.wording import join_truncated
@@ -34,7 +35,7 @@ def current_notifications(
 
 def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
     if pools := unpaused_rolling_pools(poll.snapshot):
-        text = f"Cluster API is replacing machines of {join_truncated(map(str, pools))}."
+        text = describe_changes(poll) or f"Cluster API is replacing machines of {join_truncated(map(str, pools))}."
         for finding in verdict.findings:
             if finding.rule == "credential":
                 text += f" Warning: {finding}"

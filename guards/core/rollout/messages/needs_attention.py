@@ -22,6 +22,7 @@ from guards.core.rollout.tracking.attention import (
     held_duration,
     overdue_waits,
 )
+from guards.core.rollout.tracking.machine_descriptions import summarize_unavailable
 from guards.core.rollout.tracking.stall import last_progress_if_stalled
 from guards.core.rounds import describe_suspected_hooks
 from guards.core.verdict import Finding, Verdict
@@ -96,7 +97,7 @@ def _stall_message(poll: Poll, verdict: Verdict, last_event: str) -> Message:
     lead = f"No progress for {format_duration(poll.parameters.stuck_after)} (last: {last_event}{causes})."
 
     suggestions = (*suggest_remedies(poll, active=True), gate_commands.inspect_machines_remedy(poll))
-    state = Finding(rule="", text=verdict.message, remedies=suggestions)
+    state = Finding(rule="", text=verdict.message, remedies=suggestions, summary=summarize_unavailable(poll.machines))
     return urgent_message(poll, f"stuck {last_event}", state, *verdict.findings, lead=lead)
 
 

@@ -12,13 +12,15 @@ from guards.shared.durations import format_duration
 
 def describe_success(poll: Poll, scope: Scope) -> str:
     """Say how many machines are up to date, and which OnDelete pools still keep outdated ones."""
+    on_delete_notes = describe_on_delete_pools(poll.snapshot) if scope is Scope.WORKERS else ()
+    return "; ".join((describe_up_to_date(poll, scope), *on_delete_notes))
+
+
+def describe_up_to_date(poll: Poll, scope: Scope) -> str:
+    """Return the clause with which the status message of a successful step begins."""
     count = sum(pool.replicas - pool.manual_delete_count for pool in poll.snapshot.pools_in_scope(scope))
-    summary = f"{count} machines are up to date, available and stable"
-    if scope is Scope.WORKERS:
-        on_delete_notes = describe_on_delete_pools(poll.snapshot)
-        if on_delete_notes:
-            return f"{scope}: {summary}; {'; '.join(on_delete_notes)}"
-    return f"{scope}: all {summary}"
+    keeps_outdated = scope is Scope.WORKERS and describe_on_delete_pools(poll.snapshot)
+    return f"{scope}: {'' if keeps_outdated else 'all '}{count} machines are up to date, available and stable"
 
 
 def describe_final_wait(poll: Poll, scope: Scope) -> str:

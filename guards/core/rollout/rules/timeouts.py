@@ -19,6 +19,7 @@ from guards.core.observations import Progress
 from guards.core.poll import Poll
 from guards.core.rollout.rules.wait_clock import active_time
 from guards.core.rollout.tracking.clock_skew import is_clock_catching_up
+from guards.core.rollout.tracking.machine_descriptions import summarize_unavailable
 from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
 from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await
 from guards.core.rollout.tracking.update_findings import in_place_findings
@@ -70,6 +71,9 @@ def _stall_causes(
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
     suggestions = suggest_remedies(poll) or (inspect_machines_remedy(poll),)
     stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
+    unavailable = summarize_unavailable(machine for machine in poll.snapshot.machines if machine.scope in scopes)
+    if unavailable and not pauses and not loops:
+        stalled = replace(stalled, summary=f"no progress for {format_duration(limit)}, because {unavailable}")
 
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
     parameters = poll.parameters.model_copy(update={"acknowledge": True})

@@ -1,8 +1,10 @@
 """Describe unavailable machines for a status message, as in "1 not Ready (worker-a: no node yet)"."""
 
+from collections.abc import Iterable
+
 from guards.core.model import Machine, Ready
 from guards.core.poll import is_available
-from guards.core.wording import join_truncated
+from guards.core.wording import join_truncated, names_with_verb
 from guards.shared.text import printable
 
 MAX_NAMED_MACHINES = 4
@@ -21,6 +23,22 @@ def describe_unavailable(machines: list[Machine]) -> list[str]:
     if down:
         descriptions.append(count_and_list("not Ready", _with_reasons(down)))
     return descriptions
+
+
+def summarize_unavailable(machines: Iterable[Machine]) -> str:
+    """Name the machines that are down, or else those that are deleting, and say what the first one waits for.
+
+    Empty if all are available.
+    """
+    unavailable = [machine for machine in machines if not is_available(machine)]
+    down = [machine for machine in unavailable if machine.deleting_since is None]
+    named = down or unavailable
+    if not named:
+        return ""
+
+    summary = f"{names_with_verb(named)} {'not Ready' if down else 'still deleting'}"
+    reason = printable(describe_machine_wait(named[0]), MAX_REASONS_LENGTH)
+    return f"{summary}; {named[0].name}: {reason}" if reason else summary
 
 
 def count_and_list(state: str, machines: list[str]) -> str:

@@ -57,7 +57,7 @@ def test_stalled_rollout_is_notified_after_the_stuck_after_duration(
 def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> None:
     first = at(NOON, deleting("w-1"))
     message = told(at(after(1900), deleting("w-1"), run_state=first.run_state))[-1]
-    assert says(message.text, "30m", "MachineDeployment homelab-workers", "1 deleting")
+    assert says(message.text, "30m", "w-1 is still deleting")
     assert message.commands == ("kubectl -n default get machines.cluster.x-k8s.io",)
 
 
@@ -108,7 +108,7 @@ def test_different_results_of_the_same_run_get_different_notification_ids() -> N
 def test_stall_notification_includes_the_findings_that_block_remediation() -> None:
     verdict = Verdict(None, "waiting", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
     (message,) = current_notifications(at(after(1900)), verdict, Scope.WORKERS, ())
-    assert message.cause.endswith("waiting; held [R-hold]; a stranger [G6]")
+    assert message.cause.endswith("Held [R-hold]\nA stranger [G6]")
 
 
 def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:

@@ -58,7 +58,7 @@ def failed(text: str, commands: tuple[str, ...] = BRAKE) -> Message:
 
 
 def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -> None:
-    message = failed("x" * 10_000)
+    message = replace(failed("x"), cause="x" * 10_000)
     ntfy = build_request(Notify.NTFY, URLS[Notify.NTFY], "", message).body["message"]
     discord = build_request(Notify.DISCORD, URLS[Notify.DISCORD], "", message).body["embeds"][0]["description"]
     assert len(ntfy.encode()) == 4095
@@ -69,7 +69,7 @@ def test_long_notification_text_is_truncated_but_suggested_commands_are_kept() -
 
 @pytest.mark.parametrize("character", ["ä", "€", "🔥", '"'])
 def test_ntfy_request_stays_within_size_limit_after_json_escaping(character: str) -> None:
-    message = failed(character * 10_000)
+    message = replace(failed("x"), cause=character * 10_000)
     body = build_request(Notify.NTFY, URLS[Notify.NTFY], "", message).body
     assert 7900 < len(json.dumps(body)) < 8192
     assert len(body["message"].encode()) < 4096
