@@ -15,6 +15,7 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     - how long each pool's replacements took, or else the typical duration from watch mode;
     - the pools whose soak time or health checks an older release left unfinished;
     - the hooks that are suspected of making a check fail, because their effect outlasts the run;
+    - the workloads that did not work, because a second failure can prevent another comparison;
     - what is known about the API server's clock, and how long machines were seen down;
     - the machines that may hold a last copy, and the hosts that are yet to be wiped.
     """
@@ -40,6 +41,7 @@ def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunStat
         # Pools with an unfinished soak time or health checks.
         unconfirmed_pool_uids=run_state.unconfirmed_pool_uids.union(earlier.unconfirmed_pool_uids),
         suspected_hooks_by_wait={**earlier.suspected_hooks_by_wait, **run_state.suspected_hooks_by_wait},
+        broken_workloads={**earlier.broken_workloads, **run_state.broken_workloads},
         last_copy_names=run_state.last_copy_names.union(earlier.last_copy_names),
     )
 

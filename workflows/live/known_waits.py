@@ -5,7 +5,7 @@ checks and the preconditions. For the other removals, the CLI predicts the waits
 a rule needs a result that the CLI lacks, the wait says that the result is unknown.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import outstanding_permits
@@ -21,11 +21,13 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
     """Return the poll with `run_state.waits` filled in, so that the gate's plan is the one that a run would make."""
     active_run = run if run and run.is_active else None
     stored_waits: list[Wait] = []
+    broken_workloads: Mapping[str, Wait] = {}  # without a run, the notice of the open replacement names them
     permitted_uids: set[str] = set()
     if active_run and is_run_under_way(lease_state, active_run.uid) and lease_state.run_state:
         # The Workflow is the better source for an `argo suspend`. A run stores that wait late, and not at all while
         # it has no pod.
         stored_waits = [wait for wait in lease_state.run_state.waits if wait.rule != "suspended"]
+        broken_workloads = lease_state.run_state.broken_workloads
         permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
     poll = _poll_as_seen_by_observer(poll, active_run)
@@ -34,7 +36,7 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
     if not _asks_for_approval(active_run):
         # `approve` fails until a run has asked for approval, so it is not offered before then.
         waits = [_without_approve_command(wait) for wait in waits]
-    run_state = replace(poll.run_state, waits=tuple(waits))
+    run_state = replace(poll.run_state, waits=tuple(waits), broken_workloads=broken_workloads)
     return replace(poll, run_state=run_state)
 
 

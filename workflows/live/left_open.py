@@ -139,4 +139,5 @@ def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait 
     run_state = situation.lease_state.run_state
     if run_state is None or not needs_workload_comparison(situation.poll, replacement):
         return None
-    return next((wait for wait in run_state.waits if wait.rule == "workload" and wait.key == replacement.name), None)
+    waits = [wait for wait in run_state.waits if wait.rule == "workload" and wait.key == replacement.name]
+    return run_state.broken_workloads.get(replacement.successor_name) or next(iter(waits), None)

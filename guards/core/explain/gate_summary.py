@@ -3,7 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.gate.conditions.checks import is_routine_wait
 from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.workloads import find_broken_workloads
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.plan import plan
 from guards.core.gate.pool_plan import PoolGatePlan
@@ -65,7 +67,20 @@ def other_wait_findings(poll: Poll) -> list[Finding]:
         # Waits before a removal are covered above, and `report_gate_state` reports a deadlock itself.
         if not wait.delayed_machines_text and wait.rule != "deadlock":
             waits.append(wait)
-    return [wait.finding for wait in waits]
+    return [*(wait.finding for wait in waits), *hidden_workload_findings(poll)]
+
+
+def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the broken workloads that no wait names. A removal that another failure holds has no waits."""
+    waits = [wait for pool_plan in plan(poll) for wait in pool_plan.waits]
+    waits += [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
+    for broken in find_broken_workloads(poll).values():
+        # A routine wait means that a new result is about to arrive.
+        if not any(
+            wait.rule == broken.rule and (wait.reason == broken.reason or is_routine_wait(wait)) for wait in waits
+        ):
+            text = f"at the last comparison, {broken.text}"
+            yield Finding(broken.rule, text, broken.pool, remedies=broken.remedies, key=broken.key)
 
 
 def replacement_findings(poll: Poll) -> Iterator[Finding]:

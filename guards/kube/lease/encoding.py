@@ -96,6 +96,7 @@ def drop_machine_details(run_state: RunState) -> RunState:
         # Shorten the rest.
         freed_hosts=freed_hosts,
         waits=run_state.waits[:1],  # one is enough to show that the run is waiting
+        broken_workloads=dict(list(run_state.broken_workloads.items())[:1]),
         notification_delivery=dict(latest_notifications),
     )
 

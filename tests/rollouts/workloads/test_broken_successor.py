@@ -97,3 +97,56 @@ def test_explain_has_the_cause_and_the_revert_during_the_run_and_after_a_stop():
         print(advice)
         for part in ("DaemonSet shop/driver", "CrashLoopBackOff", "revert it", "--workloads"):
             assert part in advice
+
+
+def assert_names_the_workload_and_the_revert(text):
+    assert "DaemonSet shop/driver" in text
+    assert "revert it" in text
+
+
+@pytest.mark.parametrize(
+    ("pool", "dead", "seconds", "exit_code"),
+    [
+        ("w", ["w-2"], 240, None),
+        ("w", ["w-4"], 240, None),
+        ("w", ["w-2", "w-3"], 240, 3),
+        ("w", ["cp-2"], 900, 4),
+        ("cp", ["cp-2"], 900, 4),
+    ],
+)
+def test_cause_and_revert_are_still_shown_after_a_machine_dies(pool, dead, seconds, exit_code):
+    lab = held(pool)
+    for name in dead:
+        lab.after(60, faults.cut_power, lab, name)
+    run = lab.rerun(seconds)
+    assert (run.exit, lab.removed) == (exit_code, [f"{pool}-1"])
+    assert_names_the_workload_and_the_revert(lab.explain(run))
+    if exit_code:
+        assert_names_the_workload_and_the_revert(run.sentence)
+        assert sum("shop/driver" in page.text for page in lab.urgent) == 1
+
+
+def test_cause_outlasts_a_run_that_cannot_compare_until_a_comparison_passes():
+    lab = held()
+    lab.readable = False
+    run = lab.rerun(60)
+    assert_names_the_workload_and_the_revert(lab.explain(run))
+    lab.stop_run()
+    assert_names_the_workload_and_the_revert(lab.explain(run))
+
+    lab.readable = True
+    lab.crashing.clear()
+    run = lab.run(20)
+    lab.stop_run()
+    assert "shop/driver" not in lab.explain(run)
+
+
+def test_cause_outlasts_a_run_that_is_refused():
+    lab = held()
+    lab.stop_run()
+    for name in ("w-2", "w-3"):
+        faults.cut_power(lab, name)
+    lab.advance(120)
+    run = lab.run()
+    assert run.exit == 3
+    assert_names_the_workload_and_the_revert(lab.explain(run))

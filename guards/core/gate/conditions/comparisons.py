@@ -58,7 +58,7 @@ def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | No
 
 def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
     """Return what worked before the replacement, and did not work at the latest comparison."""
-    reading = _latest_reading(poll, record)
+    reading = latest_reading(poll, record)
     return reading.regressions if reading else ()
 
 
@@ -69,7 +69,7 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
     baseline = record.workload_baseline
     subject = f"the workloads of Node {baseline.node_name}" if baseline.was_read else f"the workloads of {record.name}"
-    reading = _latest_reading(poll, record)
+    reading = latest_reading(poll, record)
     if reading is None:
         reason = f"{subject} have not been compared yet"
         yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
@@ -93,7 +93,7 @@ def skip_workloads_remedy(poll: Poll, record: Replacement) -> Remedy:
     return Remedy(text, f"{commands.close_replacement(poll, record)} --workloads", Risk.SAFEGUARDS)
 
 
-def _latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
+def latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
     comparison = build_comparison(poll, record)
     return poll.snapshot.workload_readings.comparisons.get(comparison) if comparison else None
 

@@ -8,19 +8,22 @@ record (a `Replacement`). The module `comparisons` decides whether those workloa
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import find_baseline
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
 from guards.core.gate.conditions.comparisons import (
+    REVERT_COMMIT_REMEDY,
     comparison_waits,
     connect_cluster_remedy,
+    latest_reading,
     latest_regressions,
     needs_workload_comparison,
     skip_workloads_remedy,
 )
 from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import ready_condition_age, spec_applied_at
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
@@ -29,6 +32,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
+from guards.shared.remedies import Purpose
 
 
 def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -106,6 +110,28 @@ def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
         if not peer.outdated_reasons and spec_applied_at(peer) < spec_applied_at(machine):
             return True
     return False
+
+
+def find_broken_workloads(poll: Poll) -> dict[str, Wait]:
+    """Return what did not work at the last comparison with each successor, by its name.
+
+    An earlier result stays while there is no new one, as when the successor is down or the cluster cannot be read.
+    """
+    broken = {}
+    for record in open_replacements(poll):
+        if not needs_workload_comparison(poll, record):
+            continue
+        reading = latest_reading(poll, record)
+        if reading and reading.regressions:
+            (wait,) = comparison_waits(poll, record)
+            # Neither a skip nor a waiver ends the other hold.
+            remedies = [
+                each for each in wait.remedies if each.purpose is Purpose.INSPECT or each == REVERT_COMMIT_REMEDY
+            ]
+            broken[record.successor_name] = replace(wait, pool=pool_reference(poll, record), remedies=tuple(remedies))
+        elif (reading is None or reading.error) and record.successor_name in poll.run_state.broken_workloads:
+            broken[record.successor_name] = poll.run_state.broken_workloads[record.successor_name]
+    return broken
 
 
 def needs_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:

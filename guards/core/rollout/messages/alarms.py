@@ -6,7 +6,7 @@ or time out. A waiting run only reports them, because no machine can be removed 
 
 from collections.abc import Iterator
 
-from guards.core.explain.gate_summary import outline_gate
+from guards.core.explain.gate_summary import hidden_workload_findings, outline_gate
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.findings import prepend_remedies
 from guards.core.gate import commands
@@ -51,7 +51,7 @@ def _down_alarm(poll: Poll, machine: Machine) -> Message:
 def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machine]) -> Message:
     note = Finding(rule="", text="the run keeps waiting, and grants no permit")
     remedies = suggest_remedies(poll, active=True) or (commands.inspect_machines_remedy(poll),)
-    causes = prepend_remedies(remedies, [*budget_violations, note])
+    causes = prepend_remedies(remedies, [*budget_violations, *hidden_workload_findings(poll), note])
     last_failure_date = max(map(_failure_date, down), default="")
     return urgent_message(poll, f"budget {last_failure_date}", *causes)
 
@@ -61,7 +61,7 @@ def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
     days_held = held_duration(poll) // REMINDER_INTERVAL
     key = f"held {poll.run_state.held_since} {days_held}"
     budget_problems = [*budget_violations, *check_budget_left(poll)]
-    reasons = budget_problems or outline_gate(poll)
+    reasons = [*budget_problems, *hidden_workload_findings(poll)] if budget_problems else outline_gate(poll)
     remedies = [*suggest_remedies(poll, active=True), commands.explain_remedy(poll)]
     causes = prepend_remedies(remedies, reasons)
     return urgent_message(poll, key, *causes, lead=describe_held_since(poll))

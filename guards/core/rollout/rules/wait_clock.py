@@ -7,6 +7,7 @@ For example, a soak time of two hours must not trigger a progress timeout of one
 from datetime import timedelta
 
 from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.workloads import find_broken_workloads
 from guards.core.gate.plan import permits_to_grant, plan
 from guards.core.hosts.advice import host_waits
 from guards.core.observations import Progress
@@ -27,6 +28,7 @@ def with_waits(poll: Poll, step: Scope) -> Poll:
     if not poll.parameters.enforce:
         return poll
 
+    poll = poll.with_run_state(broken_workloads=find_broken_workloads(poll))
     # A host may need a manual reboot, which can take all night. That stops the timeouts, but never suspends the run.
     waits_for_hosts = host_waits(poll)
     is_waiting = bool(waits_for_hosts or sole_pending_waits(poll, step))

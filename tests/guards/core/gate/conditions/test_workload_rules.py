@@ -1,9 +1,12 @@
 """What the gate decides from baselines and comparisons, one poll at a time."""
 
+import re
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
+from guards.core.explain.gate_summary import hidden_workload_findings
 from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import find_baseline, find_stored_baseline, with_baseline
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
@@ -16,6 +19,9 @@ from guards.core.gate.pool_plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
+from guards.core.rollout.messages.alarms import wait_step_alarms
+from guards.core.rollout.rules.wait_clock import with_waits
+from guards.core.rollout.wait_timers import with_wait_state
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
@@ -27,6 +33,7 @@ from guards.core.workloads import (
     WorkloadBaseline,
     WorkloadReadings,
 )
+from guards.parameters import Scope
 from guards.shared.remedies import Risk, safe_remedy
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened, removal
@@ -325,3 +332,32 @@ def test_held_removal_does_not_keep_the_baseline_of_an_allowed_one_from_being_re
     turn = PoolGatePlan(pool_of(poll, "w"), (held, allowed), (allowed,), None)
     monkeypatch.setattr("guards.core.gate.queries.plan", lambda _: (turn,))
     assert workload_queries(poll).baseline_node_names == ("node-w-2",)
+
+
+@pytest.mark.parametrize("workers", ["old old+off new", "old old+deleting new"])
+def test_stall_alarm_is_raised_and_names_a_broken_workload_during_another_hold(workers):
+    poll = compared(reading(lasted=86_400, regressions=(WEB,)), w=workers)
+    poll = with_wait_state(poll.with_run_state(held_since=NOON - timedelta(days=1)), Scope.WORKERS)
+    assert poll.run_state.waits == ()
+    (alarm,) = [alarm for alarm in wait_step_alarms(poll) if "held" in alarm.id]
+    assert WEB.text in alarm.text
+    assert REVERT_COMMIT_REMEDY.text in alarm.text
+
+
+def test_workload_that_a_wait_names_is_not_reported_twice():
+    assert list(hidden_workload_findings(compared(FAILING))) == []
+
+
+def printed_waivers(*names):
+    regressions = tuple(Regression(name, "broken") for name in names)
+    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waits
+    return re.findall(r"workload/[^\s,]+", str(wait.finding))
+
+
+def test_waiver_covers_every_workload_of_the_hold():
+    assert printed_waivers("shop/web", "label/disk") == ["workload/shop/web", "workload/label/disk"]
+
+
+@pytest.mark.parametrize("name", ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"])
+def test_no_waiver_is_printed_if_a_component_of_the_control_plane_is_broken(name):
+    assert printed_waivers("shop/web", f"kube-system/{name}") == []
