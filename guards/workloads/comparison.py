@@ -30,8 +30,8 @@ from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
 from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner, static_pods_on
 
-MAX_REGRESSIONS = 5
-"""The comparison ends after this many. Each costs further requests, and is stored in the Lease."""
+MAX_REGRESSIONS = 25
+"""The comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ class _Context:
 def find_regressions(
     view: WorkloadView, comparison: BaselineComparison, policy: VolumePolicy
 ) -> tuple[Regression, ...]:
-    """Return the first few regressions that are not waived, in the order of the baseline."""
+    """Return the first regressions that are not waived, in the order of the baseline."""
     context = _Context(
         view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
     )

@@ -206,12 +206,13 @@ def test_waiver_covers_only_what_it_names(waiver, expected):
     assert losses(app("DaemonSet", up(OLD)), app("DaemonSet", down(NEW)), waivers=(waiver,)) == expected
 
 
-def test_comparison_ends_after_five_regressions():
+def test_comparison_ends_after_25_regressions():
     before, after = [], []
-    for name in "abcdefg":
+    names = [f"app-{number:02}" for number in range(27)]
+    for name in names:
         before += app("DaemonSet", up(OLD), name=name)
         after += app("DaemonSet", down(NEW), name=name)
-    assert losses(before, after, waivers=("workload/shop/a",)) == [f"shop/{name}" for name in "bcdef"]
+    assert losses(before, after, waivers=("workload/shop/app-00",)) == [f"shop/{name}" for name in names[1:26]]
 
 
 @pytest.mark.parametrize("kind", BUILT_IN)

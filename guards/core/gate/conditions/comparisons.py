@@ -33,6 +33,8 @@ REVERT_COMMIT_REMEDY = safe_remedy(
 
 A corrected commit would make Cluster API remove another working machine before that successor.
 """
+MAX_DESCRIBED_REGRESSIONS = 5
+"""A wait only counts the others, because it is stored in the Lease. Its waiver covers them too."""
 
 
 def needs_workload_comparison(poll: Poll, record: Replacement) -> bool:
@@ -116,14 +118,17 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
             awaited_description=subject,
         )
 
-    first_regression, *further_regressions = reading.regressions
+    described = reading.regressions[:MAX_DESCRIBED_REGRESSIONS]
+    first_regression, *further_regressions = described
     remedies = list(first_regression.remedies)
     for regression in further_regressions:
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
         # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
     remedies += [REVERT_COMMIT_REMEDY, stop_waiting, *waiver_remedies(poll, reading.regressions)]
-    reason = "; ".join(regression.text for regression in reading.regressions)
+    reason = "; ".join(regression.text for regression in described)
+    if omitted_count := len(reading.regressions) - len(described):
+        reason += f"; and {omitted_count} more"
     return Wait(
         "workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, awaited_description=subject
     )
