@@ -66,8 +66,8 @@ class Preconditions(ClusterPreconditions):
     Rook, Longhorn and LINSTOR need an answer even without a volume. It turns on `localVolumes`.
     """
     workloads: bool = False
-    """Hold the next machine until what worked on a replaced Node works again: its DaemonSets, the owners of its other
-    pods, and the labels and resources that they used. Needs `connect`.
+    """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, the
+    owners of its other pods, and the labels and resources that they used. Needs `connect`.
     """
 
     @model_validator(mode="before")

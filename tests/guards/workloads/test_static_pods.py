@@ -2,6 +2,10 @@
 
 import pytest
 
+from guards.core.workloads import STATIC_POD, BaselineComparison, Workload, WorkloadBaseline
+from guards.storage.unguarded.policy import VolumePolicy
+from guards.workloads.comparison import find_regressions
+from guards.workloads.reader import WorkloadReader
 from tests.support.applications import (
     AFTER,
     NEW,
@@ -18,7 +22,7 @@ from tests.support.applications import (
     terminating,
     up,
 )
-from tests.support.workloads import node
+from tests.support.workloads import Listing, node
 
 BEFORE = static_pod(up(OLD)) + static_pod(up(OTHER))
 
@@ -56,3 +60,21 @@ def test_static_pod_that_does_not_work_on_the_successor_holds_until_it_is_waived
 @pytest.mark.parametrize("name", [NEW, OLD, "cp-4.example.org"])
 def test_working_static_pod_passes_under_any_node_name(name):
     assert losses(BEFORE, static_pod(up(name)), new=node(name)) == []
+
+
+PEERS = {
+    "runs it": (static_pod(up(OTHER), "kube-scheduler"), 1),
+    "is restarting it": (static_pod(down(OTHER), "kube-scheduler"), 1),
+    "runs another component": (static_pod(up(OTHER), "kube-apiserver"), 0),
+    "has stopped it": (static_pod(terminating(up(OTHER)), "kube-scheduler"), 0),
+    "is the successor itself": (static_pod(down(NEW), "kube-scheduler"), 0),
+}
+
+
+@pytest.mark.parametrize("case", PEERS)
+def test_component_that_was_not_seen_is_required_if_a_peer_has_it(case):
+    pods, expected = PEERS[case]
+    scheduler = Workload(kind=STATIC_POD, namespace="kube-system", name="kube-scheduler")
+    comparison = BaselineComparison(WorkloadBaseline(node_name=OLD, read_at=AFTER, workloads=(scheduler,)), NEW, AFTER)
+    reader = WorkloadReader(Listing([node(NEW), *pods]), AFTER)
+    assert len(find_regressions(reader, comparison, VolumePolicy())) == expected

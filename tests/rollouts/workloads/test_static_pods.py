@@ -6,6 +6,9 @@ import pytest
 
 from guards.core.workloads import CONTROL_PLANE_COMPONENTS
 from guards.simulator import faults
+from guards.simulator.workloads import SimulatedWorkloads
+from guards.workloads.baseline import read_node_baseline
+from guards.workloads.reader import WorkloadReader
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.workloads.test_broken_successor import Operated
 from tests.support.applications import down, static_pod, up
@@ -129,3 +132,11 @@ def test_unreachable_api_server_leads_to_the_revert():
     advice = lab.explain(lab.rerun(120))
     assert "cannot be compared" in advice
     assert "revert it" in advice
+
+
+def test_simulated_control_plane_has_its_mirror_pods():
+    lab = Operated()
+    reader = WorkloadReader(SimulatedWorkloads(lab), lab.now())
+    control_plane, worker = (read_node_baseline(reader, name).workloads for name in ("cp-1", "w-1"))
+    assert [workload.name for workload in control_plane] == [*CONTROL_PLANE_COMPONENTS, "node-driver"]
+    assert [workload.name for workload in worker] == ["node-driver"]

@@ -25,6 +25,7 @@ from guards.core.rollout.wait_timers import with_wait_state
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
+    CONTROL_PLANE_COMPONENTS,
     BaselineComparison,
     BaselineReading,
     ComparisonReading,
@@ -339,7 +340,7 @@ def test_stall_alarm_is_raised_and_names_a_broken_workload_during_another_hold(w
     poll = compared(reading(lasted=86_400, regressions=(WEB,)), w=workers)
     poll = with_wait_state(poll.with_run_state(held_since=NOON - timedelta(days=1)), Scope.WORKERS)
     assert poll.run_state.waits == ()
-    (alarm,) = [alarm for alarm in wait_step_alarms(poll) if "held" in alarm.id]
+    (alarm,) = [alarm for alarm in wait_step_alarms(poll) if alarm.text.startswith("Held since")]
     assert WEB.text in alarm.text
     assert REVERT_COMMIT_REMEDY.text in alarm.text
 
@@ -355,9 +356,26 @@ def printed_waivers(*names):
 
 
 def test_waiver_covers_every_workload_of_the_hold():
-    assert printed_waivers("shop/web", "label/disk") == ["workload/shop/web", "workload/label/disk"]
+    names = ["label/disk", *(f"shop/{name}" for name in "abcdef")]
+    assert printed_waivers(*names) == [f"workload/{name}" for name in names]
+
+
+@pytest.mark.parametrize(("count", "ending"), [(5, "broken 4"), (7, "broken 4; and 2 more")])
+def test_wait_describes_five_workloads_and_counts_the_others(count, ending):
+    regressions = tuple(Regression(f"shop/{number}", f"broken {number}") for number in range(count))
+    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waits
+    assert wait.reason.endswith(ending)
 
 
 @pytest.mark.parametrize("name", ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"])
 def test_no_waiver_is_printed_if_a_component_of_the_control_plane_is_broken(name):
     assert printed_waivers("shop/web", f"kube-system/{name}") == []
+
+
+def test_control_plane_baseline_of_an_earlier_release_gains_the_components_once():
+    earlier = record("cp", workload_baseline=BASELINE)
+    poll = compared(records=[earlier])
+    migrated = with_baseline(poll, earlier)
+    *added, kept = migrated.workload_baseline.workloads
+    assert ([workload.name for workload in added], (kept,)) == (list(CONTROL_PLANE_COMPONENTS), BASELINE.workloads)
+    assert with_baseline(poll, migrated) == migrated
