@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator
 from typing import TypeVar
 
-from guards.core.workloads import CONTROL_PLANE_COMPONENTS
 from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.simulator.records import Node
@@ -13,6 +12,7 @@ T = TypeVar("T")
 
 NAMESPACE = "simulated"
 DAEMON_SET = "node-driver"
+_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _LABELS = {"app": DAEMON_SET}
 _POD_SPEC: Object = {"containers": [{"name": "driver", "image": "node-driver"}]}
 
@@ -45,7 +45,7 @@ class SimulatedWorkloads:
             is_new = machine not in self._old_machines
             yield _render_daemon_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
             if machine.pool is self._world.control_plane:
-                for component in CONTROL_PLANE_COMPONENTS:
+                for component in _COMPONENTS:
                     yield _render_mirror_pod(machine.node, component)
 
 
