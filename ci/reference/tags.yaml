@@ -9,7 +9,7 @@ back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
 baseline:
-  means: The run reads [what works on the next machine](workloads.md), or cannot read it. The tag also marks a machine whose
+  means: The run reads [what works on the next machine](workloads.md) or on a recent successor, or cannot read it. The tag also marks a machine whose
     workloads are not compared, because it was down or went without a permit.
   do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`.
 budget:
@@ -144,7 +144,7 @@ unused-permit:
   means: The controller does not use its permit, and a back-off does not explain that.
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
-  means: Something that worked on a replaced Node [does not work yet](workloads.md), or has not yet worked for 30 seconds.
+  means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or revert the commit. If the loss is intended, run the
     printed `gate skip --workloads` command.
 

@@ -5,7 +5,9 @@ A normal replacement fills its record in this order:
 1. The old Machine gets its permit (`opened_at`). Its `afterMachine` hook inputs are saved in `permitted_departure`.
 2. Its removal begins (`removal_started_at`), and those inputs move to `departures_awaiting_hooks`.
 3. It disappears (`gone_at`). The new Machine appears (`successor_name`) and becomes available (`available_at`).
-4. The hooks, the soak time and the checks pass. Once any `workload_baseline` works again, the record is deleted.
+4. The hooks, the soak time and the checks pass. Once any `workload_baseline` works again, the record is closed.
+5. A closed record with a baseline (`passed_at`) is kept while its successor is one of the last two. It is opened again
+   if that successor breaks.
 """
 
 from collections.abc import Mapping
@@ -101,6 +103,12 @@ class Replacement:
     """
     has_passed_checks: Annotated[bool, stored_as("checked")] = False
     """Whether the hooks, the soak time and the checks have passed, while the baseline does not work yet."""
+    passed_at: datetime | None = None
+    """When the baseline first worked on this successor. From then on, only DaemonSets and static pods are compared."""
+    restart_counts: Annotated[Mapping[str, int], stored_as("restarts")] = field(default_factory=dict, hash=False)
+    """How often their containers had restarted by `passed_at`, by `NAMESPACE/POD/CONTAINER`. Zeros are left out."""
+    watched_until: datetime | None = None
+    """When the closed record is forgotten. None until its rollout has finished."""
     wait_message: Annotated[str, stored_as("waiting_for")] = ""
     """A description of what the replacement is waiting for, for display only."""
 
@@ -172,3 +180,5 @@ class ReplacementRecords:
     """
     cluster_uid: str = ""
     """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""
+    passed: tuple[Replacement, ...] = ()
+    """The closed replacements whose successors are looked at again before each permit."""

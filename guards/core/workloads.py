@@ -81,6 +81,11 @@ class BaselineComparison:
 
     If it fails and recovers, this changes, so earlier readings no longer count.
     """
+    restart_counts: Mapping[str, int] | None = field(default=None, compare=False)
+    """Set once the successor has passed: the restarts until then. Only DaemonSets and static pods count afterwards.
+
+    It is not a part of the request's identity, so that the reading with which the successor passed stays valid.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +109,8 @@ class ComparisonReading:
     """Since when every read has passed, or every read has failed."""
     regressions: tuple[Regression, ...] = ()
     error: str = ""
+    restart_counts: Mapping[str, int] = field(default_factory=dict, hash=False)
+    """The restarts of the successor's DaemonSets and static pods, by `NAMESPACE/POD/CONTAINER`."""
 
     @property
     def is_passing(self) -> bool:
@@ -112,6 +119,11 @@ class ComparisonReading:
     @property
     def is_stable(self) -> bool:
         return self.is_passing and self.read_at - self.same_result_since >= COMPARISON_STABLE_FOR
+
+    @property
+    def keeps_failing(self) -> bool:
+        """Whether something has been broken for longer than a single restart usually takes."""
+        return bool(self.regressions) and self.read_at - self.same_result_since >= COMPARISON_STABLE_FOR
 
     def merge_with_previous(self, previous: "ComparisonReading | None") -> "ComparisonReading":
         """Return this reading with the previous `same_result_since`, if both passed or both failed."""

@@ -3,6 +3,7 @@
 A replacement can outlast the run that began it, so its record is stored in the cluster:
 
     status.replacements    the open replacements, by name
+    status.passed          the closed replacements whose successors are still watched, by name
     status.roster          each pool's known machines, from which a run sees that one has gone
     status.clusterUID      the Cluster to which these records belong
 
@@ -35,26 +36,31 @@ from guards.shared.stored import stored_key
 
 def parse_replacement_records(rollout_permit: Object) -> ReplacementRecords:
     """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
-    entries = get_dict(rollout_permit, "status", "replacements")
     roster = get_dict(rollout_permit, "status", "roster")
     return ReplacementRecords(
-        replacements=tuple(_parse_replacement(rollout_permit, name, get_dict(entries, name)) for name in entries),
+        replacements=_parse_replacements(rollout_permit, "replacements"),
         roster_by_pool={pool: frozenset(get_str(roster, pool).split()) for pool in roster},
         cluster_uid=get_str(rollout_permit, "status", "clusterUID"),
+        passed=_parse_replacements(rollout_permit, "passed"),
     )
 
 
-def _parse_replacement(rollout_permit: Object, name: str, entry: Object) -> Replacement:
-    """Parse one entry of `status.replacements`. The RolloutPermit is only named in errors."""
+def _parse_replacements(rollout_permit: Object, key: str) -> tuple[Replacement, ...]:
+    return tuple(_parse_replacement(rollout_permit, key, name) for name in get_dict(rollout_permit, "status", key))
+
+
+def _parse_replacement(rollout_permit: Object, key: str, name: str) -> Replacement:
+    entry = get_dict(rollout_permit, "status", key, name)
     opened_at = get_time(entry, "openedAt")
     cause = get_str(entry, "cause")
     if opened_at is None:
-        raise Malformed(f"{describe_object(rollout_permit)}: status.replacements.{name} has no openedAt")
+        raise Malformed(f"{describe_object(rollout_permit)}: status.{key}.{name} has no openedAt")
 
     if cause not in set(Cause):  # a missing or unknown cause is treated like a removal that no run observed
         cause = Cause.INFERRED
 
     permitted = get_dict(entry, "permitted")
+    restarts = get_dict(entry, "restarts")
     return Replacement(
         name=name,
         pool_key=require_str(entry, "pool"),
@@ -73,6 +79,9 @@ def _parse_replacement(rollout_permit: Object, name: str, entry: Object) -> Repl
         departures_awaiting_hooks=tuple(map(_parse_departure, get_list(entry, "pending"))),
         workload_baseline=_parse_baseline(get_dict(entry, "baseline"), opened_at),
         has_passed_checks=get_bool(entry, "checked"),
+        passed_at=get_time(entry, "passedAt"),
+        restart_counts={container: get_int(restarts, container) or 0 for container in restarts},
+        watched_until=get_time(entry, "watchedUntil"),
         wait_message=get_str(entry, "waitingFor"),
     )
 
@@ -121,6 +130,7 @@ def serialize_replacement_records(records: ReplacementRecords) -> Object:
     """
     return {
         "replacements": {record.name: _serialize(record) for record in records.replacements},
+        "passed": {record.name: _serialize(record) for record in records.passed},
         "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster_by_pool.items()},
         "clusterUID": records.cluster_uid,
     }

@@ -3,11 +3,13 @@
 Without that policy, Cluster API can remove machines that have no permit.
 """
 
+from dataclasses import replace
+
 from guards.core.permits import Gate
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.errors import KubeError
-from guards.kube.permits import read_gate
+from guards.kube.permits import read_gate, with_status
 from guards.kube.policy_probe import PolicyEnforcement, probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Parameters
@@ -37,4 +39,6 @@ def gate_inactive_reason(cluster: ManagementCluster, clock: Clock, parameters: P
 def probe_policy(cluster: ManagementCluster, clock: Clock, gate: Gate, parameters: Parameters) -> PolicyEnforcement:
     adapter = registry.adapter_for_provider(parameters.control_plane_provider)
     must_gate_deletes = adapter is not None and isinstance(adapter.gate, DeleteGate)
+    if parameters.compares_workloads:  # an older CRD would otherwise reject the first write after a replacement
+        gate = replace(gate, raw_object=with_status(gate, {"passed": {}}))
     return probe_enforcement(cluster, clock, gate, deletes=must_gate_deletes)

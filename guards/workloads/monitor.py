@@ -7,7 +7,7 @@ cluster. A thread repeats each read for as long as the gate asks for it, and the
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import TypeVar
@@ -18,9 +18,11 @@ from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
     MAX_READING_AGE,
+    STATIC_POD,
     BaselineComparison,
     BaselineReading,
     ComparisonReading,
+    Regression,
     WorkloadQueries,
     WorkloadReadings,
 )
@@ -31,8 +33,8 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
+from guards.workloads.controllers import DAEMON_SET
 from guards.workloads.reader import WorkloadReader
-from guards.workloads.view import WorkloadView
 
 T = TypeVar("T")
 SessionFactory = Callable[[], AbstractContextManager[Client]]
@@ -46,6 +48,8 @@ LONG_PAUSE = timedelta(seconds=15)
 """The time between all other reads."""
 SLOW_DOWN_AFTER = timedelta(minutes=2)
 """Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
+WATCHED_KINDS = (DAEMON_SET, STATIC_POD)
+"""What must keep working on a successor that has passed. Other pods move with each further replacement."""
 
 
 def make_session_factory(parameters: Parameters, secrets: SecretReader) -> SessionFactory:
@@ -106,12 +110,15 @@ class WorkloadMonitor:
             return
 
         policy = VolumePolicy.from_parameters(self.parameters)
-        result = self._read(partial(find_regressions, comparison=comparison, policy=policy))
+        result = self._read(partial(_compare, comparison=comparison, policy=policy))
         now = self.clock.now()
         if isinstance(result, str):
             reading = ComparisonReading(read_at=now, same_result_since=now, error=result)
         else:
-            reading = ComparisonReading(read_at=now, same_result_since=now, regressions=result)
+            regressions, restart_counts = result
+            reading = ComparisonReading(
+                read_at=now, same_result_since=now, regressions=regressions, restart_counts=restart_counts
+            )
 
         reading = reading.merge_with_previous(previous)
         self._comparisons[comparison] = reading
@@ -137,7 +144,7 @@ class WorkloadMonitor:
         if previous is None or _has_usability_changed(previous, reading):
             self.on_new_reading()
 
-    def _read(self, evaluate: Callable[[WorkloadView], T]) -> T | str:
+    def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | str:
         """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
         try:
             with self.session_factory() as client:
@@ -145,6 +152,23 @@ class WorkloadMonitor:
                 return evaluate(WorkloadReader(client, server_time))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
             return describe_read_error(error)
+
+
+def _compare(
+    reader: WorkloadReader, comparison: BaselineComparison, policy: VolumePolicy
+) -> tuple[tuple[Regression, ...], dict[str, int]]:
+    """Return the regressions, and the restarts of the successor's DaemonSets and static pods."""
+    if comparison.restart_counts is not None:
+        reader = WorkloadReader(reader.client, reader.now, comparison.restart_counts)
+        watched = tuple(workload for workload in comparison.baseline.workloads if workload.kind in WATCHED_KINDS)
+        comparison = replace(comparison, baseline=replace(comparison.baseline, workloads=watched))
+    regressions = find_regressions(reader, comparison, policy)
+
+    restart_counts: dict[str, int] = {}
+    for pod in reader.pods_on(comparison.successor_node_name):
+        if pod.owner_kind in WATCHED_KINDS:
+            restart_counts.update(pod.restart_counts)
+    return regressions, restart_counts
 
 
 def _next_read_time(reading: ComparisonReading) -> datetime:
@@ -164,4 +188,5 @@ def _has_usability_changed(previous: BaselineReading, current: BaselineReading) 
 
 def _decision_inputs(reading: ComparisonReading) -> object:
     """Return the parts of a reading whose change can alter the gate's decision."""
-    return reading.same_result_since, reading.is_stable, [regression.waiver_name for regression in reading.regressions]
+    waiver_names = [regression.waiver_name for regression in reading.regressions]
+    return reading.same_result_since, reading.is_stable, reading.keeps_failing, waiver_names

@@ -35,6 +35,10 @@ RECENT_RESTART_PERIOD = timedelta(seconds=10)
 
 The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
 """
+REPEATED_CRASHES = 2
+"""The restarts from which a container on a Node that has passed counts as crashing. One can be a lost election."""
+LONG_RUN = timedelta(minutes=30)
+"""How long such a container must have run for its restart to be unrelated to the earlier ones."""
 VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
 MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the copy of a static pod that its kubelet keeps in the API."""
@@ -66,10 +70,16 @@ class Pod:
     node_requirements: NodeRequirements
     claim_names: tuple[str, ...]
     """The names of its PersistentVolumeClaims."""
+    restart_counts: Mapping[str, int]
+    """The restarts of each container that has any, by `NAMESPACE/POD/CONTAINER`."""
 
 
-def read_pod(pod: Object, now: datetime) -> Pod:
-    """Parse a pod from its API object, and decide whether it works at the time `now`."""
+def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | None = None) -> Pod:
+    """Parse a pod from its API object, and decide whether it works at the time `now`.
+
+    If its Node has passed a comparison, `earlier_restarts` has the `restart_counts` of that time, which do not count.
+    """
+    namespace = require_str(pod, "metadata", "namespace")
     name = require_str(pod, "metadata", "name")
     phase = get_str(pod, "status", "phase")
     owner_kind, owner_name = _owner_of(pod)
@@ -81,13 +91,26 @@ def read_pod(pod: Object, now: datetime) -> Pod:
     ready_since = get_time(ready_condition, "lastTransitionTime") if is_ready else None
 
     containers = _container_statuses(pod)
-    is_healthy = is_ready and not has_ended and not any(_is_crash_looping(container, now) for container in containers)
+    restart_counts = {}
+    crashing = []
+    for container in containers:
+        key = f"{namespace}/{name}/{get_str(container, 'name')}"
+        if count := get_int(container, "restartCount"):
+            restart_counts[key] = count
+        if earlier_restarts is None:
+            is_crashing = _is_crash_looping(container, now)
+        else:
+            is_crashing = _has_crashed_repeatedly(container, now, earlier_restarts.get(key, 0))
+        if is_crashing:
+            crashing.append(container)
+
+    is_healthy = is_ready and not has_ended and not crashing
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
     is_being_set_up = waiting_reasons.issubset({"ContainerCreating", "PodInitializing"})
     volumes = get_list(pod, "spec", "volumes")
     claim_names = (get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes)
     return Pod(
-        namespace=require_str(pod, "metadata", "namespace"),
+        namespace=namespace,
         name=name,
         node_name=get_str(pod, "spec", "nodeName"),
         labels=get_metadata_map(pod, "labels"),
@@ -98,9 +121,10 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         is_healthy=is_healthy,
         ready_duration=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and is_being_set_up,
-        unhealthy_reason=_explain_status(pod, now),
+        unhealthy_reason=_explain_status(pod, crashing),
         node_requirements=read_node_requirements(get_dict(pod, "spec")),
         claim_names=tuple(filter(None, claim_names)),
+        restart_counts=restart_counts,
     )
 
 
@@ -175,14 +199,32 @@ def _is_crash_looping(container: Object, now: datetime) -> bool:
     return now - started_at < last_uptime + RECOVERY_MARGIN
 
 
-def _explain_status(pod: Object, now: datetime) -> str:
+def _has_crashed_repeatedly(container: Object, now: datetime, earlier_count: int) -> bool:
+    """Return whether a running container has restarted repeatedly since its Node passed, and has not recovered.
+
+    It has recovered once the kubelet has forgotten its crashes, and it has outlasted its previous run.
+    """
+    count = get_int(container, "restartCount") or 0
+    new_count = count - earlier_count if count >= earlier_count else count  # a recreated pod counts from zero
+    is_stopped = get_dict(container, "state", "waiting") or get_dict(container, "state", "terminated")
+    if new_count < REPEATED_CRASHES or is_stopped:  # the pod's Ready condition covers a container that is stopped
+        return False
+
+    last_start = get_time(container, "lastState", "terminated", "startedAt")
+    last_end = get_time(container, "lastState", "terminated", "finishedAt")
+    last_uptime = last_end - last_start if last_start and last_end else timedelta(0)
+    uptime = now - (get_time(container, "state", "running", "startedAt") or now)
+    return last_uptime < LONG_RUN and uptime < max(BACK_OFF_RESET, last_uptime + RECOVERY_MARGIN)
+
+
+def _explain_status(pod: Object, crashing: list[Object]) -> str:
     """Return the most specific reason in the pod's status. A termination message is left out, as it can quote a log."""
     scheduled = _find_condition(pod, "PodScheduled")
     if get_str(scheduled, "status") == "False":
         return _format_reason(scheduled)
 
     for container in _container_statuses(pod):
-        if problem := _container_problem(container, now):
+        if problem := "it keeps restarting" if container in crashing else _container_problem(container):
             return f"container {get_str(container, 'name')}: {problem}"
 
     status = get_dict(pod, "status")
@@ -190,10 +232,8 @@ def _explain_status(pod: Object, now: datetime) -> str:
     return reason or get_str(status, "phase") or "no status"
 
 
-def _container_problem(container: Object, now: datetime) -> str:
+def _container_problem(container: Object) -> str:
     """Return why the container does not work, or "" if its status shows no problem."""
-    if _is_crash_looping(container, now):
-        return "it keeps restarting"
     if get_bool(container, "ready"):
         return ""
 

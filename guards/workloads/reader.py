@@ -3,7 +3,7 @@
 The number of requests depends on the pods of one Node, and not on the size of the cluster.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -30,6 +30,8 @@ class WorkloadReader:
 
     client: Client
     now: datetime
+    earlier_restarts: Mapping[str, int] | None = None
+    """For a Node that has passed, its restarts until then. See `read_pod`."""
     _pods_by_query: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeCapabilities:
@@ -73,7 +75,8 @@ class WorkloadReader:
     def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:
         key = kind, namespace, selector
         if key not in self._pods_by_query:
-            self._pods_by_query[key] = self.client.list(kind, namespace, selector, partial(read_pod, now=self.now))
+            read = partial(read_pod, now=self.now, earlier_restarts=self.earlier_restarts)
+            self._pods_by_query[key] = self.client.list(kind, namespace, selector, read)
         return self._pods_by_query[key]
 
     def _get_by_name(self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:

@@ -20,7 +20,7 @@ from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.health import spec_applied_at
+from guards.core.gate.machines.health import is_reverted
 from guards.core.gate.machines.retried import is_retried
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.machines.versions import could_join_now
@@ -90,28 +90,12 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
     retry = retry_as_remedy(poll, record, successor, preparation, active=active)
     if preparation.needs_commit or preparation.needs_shutdown:
         return retry
-    if _is_reverted(poll, pool, successor) and _is_best_first_remedy(poll, record, successor):
+    # For a pool's only machine, nothing tells a revert from a correction, and the retry finishes either.
+    is_alone = len(poll.snapshot.machines_in_pool(pool)) == 1
+    if (is_alone or is_reverted(poll, pool, successor)) and _is_best_first_remedy(poll, record, successor):
         # This purpose marks the retry as the last step of a revert, which ranks it first.
         return replace(retry, purpose=Purpose.FINISH)
     return retry
-
-
-def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
-    """Return whether the change that created the successor was reverted, rather than corrected by a further change.
-
-    After a revert, a MachineSet or a machine that is older than the successor is up to date again.
-    """
-    for machine_set in pool.machine_sets:
-        if machine_set.uid == successor.machine_set_uid:
-            break
-        if not machine_set.is_outdated:
-            return True
-
-    peers = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine is not successor]
-    if not peers:
-        return True  # nothing tells a revert from a correction here, and the retry finishes either
-    up_to_date = [peer for peer in peers if not peer.outdated_reasons]
-    return any(spec_applied_at(peer) < spec_applied_at(successor) for peer in up_to_date)
 
 
 def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:

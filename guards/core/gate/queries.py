@@ -11,6 +11,7 @@ from guards.core.gate.conditions.baselines import find_stored_baseline
 from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.gate.conditions.comparisons import build_comparison
 from guards.core.gate.conditions.departures import with_pending_hooks
+from guards.core.gate.conditions.passed import watched_records
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
@@ -31,6 +32,9 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
     # A complete replacement is included, because it needs its answer until the RolloutPermit has dropped its record.
     for record in tracked_records(poll).replacements:
         if comparison := build_comparison(poll, with_pending_hooks(poll, record)):
+            comparisons.append(comparison)
+    for record in watched_records(poll):
+        if comparison := build_comparison(poll, record):
             comparisons.append(comparison)
     return WorkloadQueries(baseline_node_names=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
 

@@ -62,6 +62,8 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
         violations.append(_check_budget(with_reboots, parameters, pool, usable))
     if lost_replicas > 0 and pool.scope is Scope.WORKERS:
         violations.append(_check_order(with_reboots, usable, is_retry=is_retry))
+    if lost_replicas > 0 and not is_retry:
+        violations.append(_check_passed_successors(snapshot, names_at_risk(snapshot, pool, permit)))
     if removed_count > 0 and not is_retry:
         records = _other_replacements(gate, names_at_risk(snapshot, pool, permit), removed_count)
         violations.append(_check_replacements(snapshot, parameters, pool, usable, records))
@@ -121,6 +123,24 @@ def _check_replacements(
     open_count = count_open_replacements(snapshot, parameters, pool, usable, records)
     if open_count > budget:
         return Violation("replacement", f"{open_count} replacements would be open, and the budget is {budget}")
+    return None
+
+
+def _check_passed_successors(snapshot: Snapshot, at_risk: Sequence[str]) -> Violation | None:
+    """While a successor that had passed is known to be broken, only a recent successor goes."""
+    if snapshot.gate is None:
+        return None
+    records = (*snapshot.gate.records.replacements, *snapshot.gate.records.passed)
+    if any(record.successor_name in at_risk for record in records):
+        return None
+
+    readings = snapshot.workload_readings.comparisons.items()
+    failing = [comparison for comparison, reading in readings if reading.regressions]
+    available = {machine.name: machine.node_name for machine in snapshot.machines if is_available(machine)}
+    for record in records:
+        compared = (record.workload_baseline, available.get(record.successor_name))
+        if record.passed_at and any((each.baseline, each.successor_node_name) == compared for each in failing):
+            return Violation("replacement", f"a workload no longer works on {record.successor_name}")
     return None
 
 

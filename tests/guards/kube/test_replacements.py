@@ -39,6 +39,7 @@ STATUS = {
         },
         "cp-1": MINIMAL,
     },
+    "passed": {},
     "roster": {WORKERS_KEY: "w-1@updating w-2"},
     "clusterUID": "uid-homelab",
 }

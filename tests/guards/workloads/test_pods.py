@@ -3,7 +3,7 @@
 import pytest
 
 from guards.workloads.pods import read_pod
-from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, up
+from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, restarted, up
 
 
 def with_container(**status):
@@ -48,3 +48,37 @@ def test_pod_may_await_a_volume_while_no_container_has_started():
     (pod,) = app("", down(NEW, "PodInitializing"))
     pod["status"]["initContainerStatuses"] = [{"name": "setup", "state": {"waiting": {"reason": "ContainerCreating"}}}]
     assert read_pod(pod, AFTER).awaits_volumes
+
+
+@pytest.mark.parametrize(
+    ("earlier", "count", "ran", "ago", "works"),
+    [
+        pytest.param(0, 1, 60, 3, True, id="one restart"),
+        pytest.param(4, 5, 60, 3, True, id="one restart after those of the startup"),
+        pytest.param(4, 6, 60, 50, False, id="two restarts"),
+        pytest.param(0, 2, 60, 599, False, id="outlasted its last run, but not the back-off"),
+        pytest.param(0, 2, 60, 600, True, id="recovered"),
+        pytest.param(0, 2, 900, 800, False, id="lives for a quarter of an hour"),
+        pytest.param(0, 2, 900, 920, True, id="outlasted such a run"),
+        pytest.param(0, 9, 1800, 3, True, id="one restart, and others long ago"),
+        pytest.param(5, 2, 60, 50, False, id="recreated pod"),
+    ],
+)
+def test_only_repeated_crashes_count_on_a_node_that_has_passed(earlier, count, ran, ago, works):
+    _, item = app("DaemonSet", restarted(NEW, AFTER, ago=ago, count=count, ran=ran))
+    pod = read_pod(item, AFTER, {"shop/web-0/main": earlier})
+    assert pod.is_healthy is works
+    assert pod.restart_counts == {"shop/web-0/main": count}
+
+
+def test_repeated_crashes_count_without_their_times():
+    _, item = app("DaemonSet", up(NEW))
+    item["status"]["containerStatuses"][0] |= {"restartCount": 2, "state": {"running": {}}}
+    assert read_pod(item, AFTER, {}).unhealthy_reason == "container main: it keeps restarting"
+
+
+def test_init_container_that_has_completed_after_restarts_is_no_crash():
+    _, item = app("DaemonSet", up(NEW))
+    done = {"name": "init", "ready": True, "restartCount": 3, "state": {"terminated": {"exitCode": 0}}}
+    item["status"]["initContainerStatuses"] = [done]
+    assert read_pod(item, AFTER, {}).is_healthy

@@ -25,10 +25,12 @@ def test_baseline_survives_the_rollout_permit():
         opened_at=NOW,
         workload_baseline=baseline,
         has_passed_checks=True,
+        passed_at=NOW,
+        restart_counts={"shop/driver-b/main": 3},
+        watched_until=NOW,
     )
-    assert parse_replacement_records(
-        {"status": serialize_replacement_records(ReplacementRecords((record,)))}
-    ).replacements == (record,)
+    records = ReplacementRecords((record,), passed=(record,))
+    assert parse_replacement_records({"status": serialize_replacement_records(records)}) == records
 
 
 def test_digest_of_a_template_matches_the_one_in_stored_baselines():

@@ -155,13 +155,22 @@ def test_bug_in_a_read_holds_the_rollout():
     assert watched.run(0).error == "internal error: ZeroDivisionError()"
 
 
-def test_unchanged_answer_is_read_less_often_and_wakes_the_run_once():
+def test_unchanged_answer_is_read_less_often_and_wakes_the_run_only_when_it_has_lasted():
     watched = Watched(BROKEN)
     watched.run(120)
     assert watched.reads == 25
     watched.run(60)
     assert watched.reads == 29
-    assert watched.wakes == [AFTER]
+    assert watched.wakes == [AFTER, AFTER + timedelta(seconds=30)]
+
+
+def test_second_look_covers_only_daemon_sets_and_static_pods():
+    watched = Watched([*WORKING, *app("Deployment", down(NEW), name="shop")])
+    before = baseline([*app("DaemonSet", up(OLD)), *app("Deployment", up(OLD), name="shop")])
+    for restart_counts, is_passing in ((None, False), ({}, True)):
+        watched.comparison = BaselineComparison(before, NEW, AFTER, restart_counts)
+        watched.monitor.ask(WorkloadQueries(comparisons=(watched.comparison,)))
+        assert watched.run(10).is_passing is is_passing
 
 
 @pytest.mark.parametrize(("error", "reads"), [(None, 3), (Unreachable("refused"), 7)])

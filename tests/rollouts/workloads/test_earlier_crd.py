@@ -1,6 +1,7 @@
 """The key is on, but the installed CRD cannot store a baseline."""
 
 from guards.kube.errors import Invalid
+from guards.simulator import permits
 from tests.support.workloads import WithWorkloads
 
 
@@ -16,3 +17,10 @@ def test_no_machine_goes_and_the_log_names_the_file_to_apply():
     run = lab.run(60, scope="workers")
     assert lab.removed == []
     assert "apply gate-crd.yaml" in run.logged("gate")
+
+
+def test_run_is_refused_if_the_crd_cannot_store_the_successors_that_have_passed(monkeypatch):
+    monkeypatch.setattr(permits, "STATUS_FIELDS", permits.STATUS_FIELDS - {"passed"})
+    lab = WithWorkloads("w")
+    assert "apply gate-crd.yaml" in lab.run(60).sentence
+    assert lab.removed == []

@@ -131,6 +131,7 @@ class Judge:
         sharing = [p for p in world.pools() if p.scope == pool.scope or parameters.budget_scope == "cluster"]
         if (down := sum(self._missing(p, promised) for p in sharing)) > parameters.max_concurrent_unavailable:
             yield f"{down} machines would be unavailable"
-        settled = intact and len(members) == world.control_plane.replicas and all(m.up_to_date for m in members)
+        is_in_turn = all(m.up_to_date for m in members) or victims <= set(parameters.repair_machines)  # a retry
+        settled = intact and len(members) == world.control_plane.replicas and is_in_turn
         if pool.scope == "workers" and not settled:
             yield "the control plane is outdated or unsettled"

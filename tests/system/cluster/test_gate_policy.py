@@ -78,9 +78,8 @@ def test_crd_rejects_permits_overrides_and_replacement_records_with_missing_or_i
 
 def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gate, management: Management) -> None:
     then = datetime.fromisoformat(THEN)
-    times = dict.fromkeys(
-        ("opened_at", "removal_started_at", "gone_at", "node_ready_transition_at", "available_at"), then
-    )
+    times = dict.fromkeys(("opened_at", "removal_started_at", "gone_at", "node_ready_transition_at"), then)
+    times |= dict.fromkeys(("available_at", "passed_at", "watched_until"), then)
     flags = dict.fromkeys(("is_in_place", "is_scale_down", "successor_was_ready", "has_passed_checks"), True)
     names = dict.fromkeys(("name", "removed_machine_name", "successor_name", "wait_message"), "w-1")
     departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
@@ -94,17 +93,14 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
         **texts,
     )
     baseline = WorkloadBaseline(node_name="node", hostname="host", read_at=then, workloads=(workload,), omitted_count=3)
-    record = Replacement(
-        pool_key="workers/w", cause=Cause.PERMIT, workload_baseline=baseline, **times, **flags, **names, **hooks
-    )
-    assert {*times, *flags, *names, *hooks, "pool_key", "cause", "workload_baseline"} == {
-        field.name for field in fields(record)
-    }
+    workloads = {"workload_baseline": baseline, "restart_counts": {"kube-system/kube-scheduler-a.b/main": 3}}
+    record = Replacement(pool_key="workers/w", cause=Cause.PERMIT, **workloads, **times, **flags, **names, **hooks)
+    assert {*times, *flags, *names, *hooks, *workloads, "pool_key", "cause"} == {field.name for field in fields(record)}
     wanted = {
         "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, required_ready_replicas=3),),
         "current_set_names": {"w": "current"},
         "records": ReplacementRecords(
-            (record,), {"workers/w": frozenset({"w-2", "w-3"}), "workers/empty": frozenset()}, "uid"
+            (record,), {"workers/w": frozenset({"w-2", "w-3"}), "workers/empty": frozenset()}, "uid", (record,)
         ),
     }
     with closing(Client(connect(str(management.kubeconfig)))) as client:

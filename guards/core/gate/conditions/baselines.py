@@ -10,7 +10,11 @@ which may drain the Node. It moves through three places:
 
 from dataclasses import replace
 
+from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.conditions.passed import passed_records
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.health import is_reverted
+from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -30,7 +34,18 @@ def find_stored_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | No
             return previous.workload_baseline
 
     preparation = poll.run_state.preparations.get(machine_name)
-    return preparation.workload_baseline if preparation else None
+    prepared = preparation.workload_baseline if preparation else None
+    return find_original_baseline(poll, machine_name) or prepared
+
+
+def find_original_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
+    """Return the baseline that a recent successor has passed, if a revert replaces it. It may have broken since."""
+    for record in passed_records(poll):
+        successor = find_successor(poll, record)
+        pool = find_record_pool(poll, record)
+        if successor and pool and successor.name == machine_name and is_reverted(poll, pool, successor):
+            return record.workload_baseline
+    return None
 
 
 def find_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:

@@ -55,7 +55,8 @@ def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | No
     if record.workload_baseline is None or record.available_at is None:
         return None
     available_at = record.available_at.replace(microsecond=0)  # the RolloutPermit stores whole seconds
-    return BaselineComparison(record.workload_baseline, successor.node_name, available_at)
+    restart_counts = record.restart_counts if record.passed_at else None
+    return BaselineComparison(record.workload_baseline, successor.node_name, available_at, restart_counts)
 
 
 def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:

@@ -4,14 +4,15 @@ These waits apply with `preconditions.workloads`. They keep a change that breaks
 spreading to the other Nodes. A removal that may fix the workload, as after a revert, does not wait.
 
 A baseline lists the workloads that worked on a Node before its machine was removed. It is kept in the replacement's
-record (a `Replacement`). The module `comparisons` decides whether those workloads work again.
+record (a `Replacement`). The module `comparisons` decides whether those workloads work again, and `passed`
+whether they keep working.
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.baselines import find_baseline
+from guards.core.gate.conditions.baselines import find_baseline, find_original_baseline
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
 from guards.core.gate.conditions.comparisons import (
     REVERT_COMMIT_REMEDY,
@@ -23,9 +24,10 @@ from guards.core.gate.conditions.comparisons import (
     skip_workloads_remedy,
 )
 from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.conditions.passed import second_look_waits, watched_records
 from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
-from guards.core.gate.machines.health import ready_condition_age, spec_applied_at
+from guards.core.gate.machines.health import is_reverted, ready_condition_age
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Machine, Pool
@@ -41,12 +43,12 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         return  # a repair or a retry may be what the workloads need
 
     unverified = [record for record in open_replacements(poll) if needs_workload_comparison(poll, record)]
+    candidates = removal_candidates(poll, pool, removal)
     waits: list[Wait] = []
     for record in unverified:
         successor = find_successor(poll, record)
         if successor is None or not _is_comparison_due(record, successor):
             continue
-        candidates = removal_candidates(poll, pool, removal)
         if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in candidates):
             continue
 
@@ -58,6 +60,10 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     if any(wait.urgent for wait in waits):
         yield from _upgrade_cycle_waits(poll, pool, removal)
     yield from sorted(waits, key=is_failing_check, reverse=True)
+
+    for record in watched_records(poll):
+        if not all(_are_both_reverted(poll, machine, record) for machine in candidates):
+            yield from second_look_waits(poll, record)
 
 
 def _is_comparison_due(record: Replacement, successor: Machine) -> bool:
@@ -95,21 +101,22 @@ def _may_fix_workloads(
     # If a bad commit has produced two successors and each waited for the other, a revert could replace neither.
     if any(other.successor_name == machine.name for other in unverified):
         return True
+    if _are_both_reverted(poll, machine, record):
+        return True
 
     # Suppose that a bad commit replaced machine A, which did not run the affected workload. Draining machine B then
     # moves the pod to A's successor, where it fails. After a revert, replacing A's successor is what fixes the pod.
     failing_nodes = [regression.node_name for regression in latest_regressions(poll, record)]
-    return machine.node_name in failing_nodes and _is_reverted(poll, pool, machine)
+    return machine.node_name in failing_nodes and is_reverted(poll, pool, machine)
 
 
-def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether the machine's spec was reverted: it is outdated, while an older machine is up to date."""
-    if not machine.outdated_reasons:
-        return False
-    for peer in poll.snapshot.machines_in_pool(pool):
-        if not peer.outdated_reasons and spec_applied_at(peer) < spec_applied_at(machine):
-            return True
-    return False
+def _are_both_reverted(poll: Poll, machine: Machine, record: Replacement) -> bool:
+    """Return whether a revert replaces this recent successor, and the record's successor is outdated too.
+
+    They go in the controller's order, even if the fault has not shown yet on the first one.
+    """
+    successor = find_successor(poll, record)
+    return bool(successor and successor.outdated_reasons and find_original_baseline(poll, machine.name))
 
 
 def find_broken_workloads(poll: Poll) -> dict[str, Wait]:
