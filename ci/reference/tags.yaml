@@ -290,7 +290,7 @@ last-run:
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
 stopped:
-  means: A person has stopped, terminated or deleted the run. Neither a repeated event nor the backstop continues its rollout.
+  means: A person has stopped, terminated or deleted a run. Each pool stays held until it gets a new spec, or a person's run for it passes preflight.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:
   means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or it is up to date
@@ -421,8 +421,8 @@ R-hands-off:
   means: The Machine has `skip-remediation` or `remediate-machine`, a MachineHealthCheck handles it, or its Node is Ready.
   do: Check its conditions. **A closed readiness gate can mean that storage is rebuilding.**
 R-hold:
-  means: The Cluster has the hold annotation.
-  do: See [hold](#hold).
+  means: The Cluster has the hold annotation, or the machine's pool is stopped.
+  do: See [hold](#hold) and [stopped](#stopped).
 R-hook:
   means: The Machine lacks the community Talos provider's etcd hook, or the hook is busy with a peer.
   do: Check that the provider runs, at v0.9 or later.

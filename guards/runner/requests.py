@@ -22,6 +22,7 @@ from guards.core.request_record import (
 from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.core.verdict import Result
+from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.endings import classify_ending
 from guards.kube.argo.nodes import count_attempts
@@ -78,6 +79,9 @@ def with_missed_ending(
     """
     if snapshot:
         record = with_current_specs(record, snapshot)
+    has_record = record.cluster_uid or record.stopped_at
+    if not has_record and last_run and last_run.exit == Exit.INTERRUPTED:
+        return with_stop(record, last_run.recorded_at)  # a release without the record has stored a stop as a signal
     if record.request is None or record.run_ending is not None:
         return record
 

@@ -219,6 +219,12 @@ class Installation(Argo):
             self.referee.stopped()
         return output.text
 
+    def restore(self) -> None:
+        """Restore the Cluster API objects beside their Lease. The Sensor sees a new control plane."""
+        self.note("restore")
+        self.restore_with_new_uids()
+        self.send_event()
+
     def lift_hold(self) -> None:
         self.note("hold lifted")
         self.cluster.annotations.pop(naming.HOLD_ANNOTATION, None)
@@ -273,10 +279,11 @@ class Installation(Argo):
         """Leave the record of a stop as a release that stored no specs would have."""
         lease = self.find("Lease", LEASE)
         record = json.loads(lease.annotations["capi-rollout/request"])
-        assert record["ending"] == "stopped"
+        if record.get("ending") != "stopped":
+            return
         self.note("the stop is from an earlier release")
-        del record["stop"]
-        (record["request"] or {}).pop("pools", None)
+        record.pop("stop", None)
+        record.get("request", {}).pop("pools", None)
         lease.annotations["capi-rollout/request"] = json.dumps(record)
         self.touch(lease)
         self.referee.stored_by_earlier_release()

@@ -121,12 +121,13 @@ class RequestJudge:
         if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
             return
         self._stoppable_run = run if self.site.can_pull else None
-        if run.creator in PEOPLE and not run.parameters.repair and not run.parameters.repair_machines:
+        is_repair = run.parameters.repair or run.parameters.repair_machines
+        if run.creator in PEOPLE and not is_repair:
             self._lifting_run = run
         if self._is_new_request(run):
             self.request = Request(run, specs)
             self.allowed[run.name] = specs
-            if self._is_latest(run) and self.site.can_pull:
+            if self._is_latest(run) and self.site.can_pull and not is_repair:
                 self.new_changes -= set(specs)
                 self.has_new_commit &= "cp" not in specs
         elif self._is_continuation(run):

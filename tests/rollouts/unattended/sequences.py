@@ -8,6 +8,10 @@ from tests.rollouts.unattended.installation import PASS, Installation
 from tests.support.rollouts.lab import DAY, HOUR
 
 EVENTS = []
+AFTER_A_STOP = (
+    "scaling", "restore", "refused_submit", "repair", "retry", "stop_after_machine", "new_control_plane", "revert",
+    "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod",
+)  # fmt: skip
 
 
 def event(method):
@@ -21,11 +25,19 @@ class Sequence:
         starts = self.pick((None, "lost-events", "continue", "continue", "all", "all"))
         self.site = Installation(starts, provider=self.pick(("talos", "kubeadm")), seed=seed)
 
+    def play_after_a_stop(self) -> None:
+        """Stop a rollout, go on with events that may or may not end the stop, and then change the control plane."""
+        stop = self.pick(("stop", "stop_command", "stop_between_runs", "stop_of_an_earlier_release"))
+        names = [stop, *(self.pick(AFTER_A_STOP) for _ in range(3)), self.pick(("scaling", "new_control_plane"))]
+        self._play([getattr(Sequence, name) for name in names])
+
     def play(self, length: int = 6) -> None:
+        self._play(self.pick(EVENTS) for _ in range(length))
+
+    def _play(self, events) -> None:
         site = self.site
         try:
-            for _ in range(length):
-                happen = self.pick(EVENTS)
+            for happen in events:
                 site.note(f"EVENT {happen.__name__} ({site.starts}, {site.provider})")
                 happen(self)
                 site.idle(self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
@@ -187,6 +199,57 @@ class Sequence:
     @event
     def stop_command(self):
         self.interrupt(lambda _: self.site.stop(self.pick(("", "--after-machine"))))
+
+    @event
+    def stop_between_runs(self):
+        if not self.site.unfinished:
+            self.site.push(*self.pick((["w"], ["cp"], ["cp", "w"])), is_lost=True)
+            self.site.stop()
+
+    @event
+    def stop_of_an_earlier_release(self):
+        self.stop_between_runs()
+        if not self.site.unfinished:
+            self.site.store_as_earlier_release()
+
+    @event
+    def new_control_plane(self):
+        self.site.push("cp")
+
+    @event
+    def revert(self):
+        self.site.push_revert(self.pick(("cp", "w")))
+
+    @event
+    def scaling(self):
+        pool, sizes = self.pick((("cp", (3, 5)), ("cp", (3, 5)), ("w", (2, 3))))
+        if self.site.pool(pool).template not in self.site.unbootable:  # Cluster API would boot it without a permit
+            self.site.push_replicas(pool, sizes[self.site.pool(pool).replicas == sizes[0]])
+
+    @event
+    def restore(self):
+        if not self.site.unfinished:
+            self.site.restore()
+
+    @event
+    def refused_submit(self):
+        self.site.hold()
+        self.site.submit()
+        self.site.live(60)
+        self.site.lift_hold()
+
+    @event
+    def repair(self):
+        self.site.submit(repair="true")
+
+    @event
+    def retry(self):
+        newest = self.site.machines(self.site.pool(self.pick(("cp", "w"))))[-1]
+        self.site.submit(repairMachines=newest.name)
+
+    @event
+    def stop_after_machine(self):
+        self.site.stop("--after-machine")
 
     @event
     def submit(self):

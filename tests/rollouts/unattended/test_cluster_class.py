@@ -50,6 +50,8 @@ def test_the_workers_new_version_does_not_end_a_stop(install):
     site.live()
     site.replay()
     site.live()
+    site.push_replicas("cp", 5)
+    site.live()
     assert len(site.removed) == 3
 
 

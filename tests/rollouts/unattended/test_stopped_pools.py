@@ -1,5 +1,7 @@
 """A stop applies to the spec that each pool has at that moment. The judge also checks every permit against that."""
 
+import json
+
 import pytest
 
 from guards.shared.check_specs import encode_checks
@@ -7,7 +9,7 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.unattended.installation import PASS
-from tests.support.rollouts.harness import CP
+from tests.support.rollouts.harness import CP, LEASE
 
 pytestmark = pytest.mark.thorough
 
@@ -57,6 +59,8 @@ def test_a_new_control_plane_rolls_alone_and_the_workers_are_announced(install, 
     site.push("cp")
     site.until_removed()
     assert "[stopped]" in cli(site, "explain")
+    started = next(message for message in reversed(site.messages) if message.event == "started")
+    assert "a change to 3 machines" in started.text
     run = settle(site)
     last = site.messages[-1]
     assert (run.exit, site.removed) == (3, ["w-1", *CP])
@@ -138,16 +142,11 @@ def refused_submit(site):
     site.lift_hold()
 
 
-def restore(site):
-    site.restore_with_new_uids()
-    site.send_event()
-
-
 @pytest.mark.parametrize(
     "event",
     [
         refused_submit,
-        restore,
+        lambda site: site.restore(),
         lambda site: site.submit(repair="true"),
         lambda site: site.submit(scope="control-plane"),
         lambda site: site.stop("--after-machine"),
@@ -236,3 +235,55 @@ def test_the_backstop_continues_to_watch_one_scope(install, scope, pool, success
     site.active.lose_pod()
     site.live(PASS + 60)
     assert (site.active.creator, site.active.arguments["scope"]) == ("backstop", scope)
+
+
+def test_a_stop_from_before_the_record_holds_every_pool(install):
+    site = stopped_workers(install, "all", "stop")
+    site.forget_requests()
+    lease = site.find("Lease", LEASE)
+    signal = {"exit": 75, "sentence": "signal", "causes": []}
+    lease.annotations["capi-rollout/outcome"] = json.dumps(
+        json.loads(lease.annotations["capi-rollout/outcome"]) | signal
+    )
+    site.touch(lease)
+    site.push("cp")
+    assert "[stopped]" in settle(site).sentence
+    site.submit()
+    settle(site)
+    assert site.converged
+
+
+def test_a_failed_precondition_of_stopped_workers_does_not_hold_the_control_plane(install):
+    site = install()
+    site.change_pool_spec("w", version="v1.99.0")
+    site.stop()
+    site.push("cp")
+    assert "[stopped]" in settle(site).sentence
+    assert site.removed == CP
+
+
+def test_a_stop_that_has_ended_does_not_come_back_with_its_spec(install):
+    site = stopped_workers(install)
+    stopped_config = site.pool("w").template.config
+    site.push_revert("w")
+    site.live(PASS)
+    site.change_pool_spec("w", config=stopped_config)
+    site.push("cp")
+    settle(site)
+    assert site.converged
+
+
+def test_a_provider_upgrade_ends_no_stop_of_the_control_plane(install):
+    site = install(provider="kubeadm")
+    site.serve_capi_version("v1beta1")
+    site.push("cp")
+    site.until_removed()
+    site.stop()
+    site.live(PASS)
+    site.serve_capi_version("v1beta2")
+    site.push_replicas("cp", 5)
+    assert "[stopped]" in settle(site).sentence
+    site.live(PASS)
+    site.push("cp")
+    settle(site)
+    assert site.converged

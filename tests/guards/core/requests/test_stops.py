@@ -1,0 +1,94 @@
+"""Which pools a stop holds, and which run ends it."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.model import Topology
+from guards.core.request_record import Origin, stopped_pools, with_current_specs, with_stop
+from guards.core.requests.stops import record_passed_preflight, stop_binding
+from guards.kube.capi.fingerprints import kubeadm_config_hash
+from guards.parameters import Scope
+from tests.support.core.builders import CP, NOON, WORKERS, after
+from tests.support.core.requests import polled, recorded, seen
+
+
+def stopped_names(record, state=None):
+    return ["cp" if pool.scope is CP else "w" for pool in stopped_pools(record, state or seen())]
+
+
+def with_workers(state, **changes):
+    control_plane, workers = state.pools
+    return replace(state, pools=(control_plane, replace(workers, **changes)))
+
+
+def after_a_stop(origin=Origin.PERSON, **request):
+    """Return the record of a run that has begun since both pools were stopped."""
+    return replace(recorded(None, origin, **request), stop=with_stop(recorded(), NOON, seen()).stop)
+
+
+@pytest.mark.parametrize(
+    ("record", "left"),
+    [
+        (after_a_stop(), []),
+        (after_a_stop(Origin.OWN_WORKFLOW), []),
+        (after_a_stop(scope=CP), ["w"]),
+        (after_a_stop(scope=WORKERS), ["cp"]),
+        (after_a_stop(is_repair=True), ["cp", "w"]),
+        (after_a_stop(Origin.TRIGGER), ["cp", "w"]),
+        (after_a_stop(Origin.BACKSTOP), ["cp", "w"]),
+        (with_stop(after_a_stop(), NOON, seen()), ["cp", "w"]),  # stopped again during preflight
+    ],
+)
+def test_which_pools_stay_stopped_once_a_run_has_passed_preflight(record, left):
+    assert stopped_names(record_passed_preflight(polled(workflowUid="earlier"), record)) == left
+
+
+def test_a_run_that_has_recorded_no_request_ends_no_stop():
+    assert stopped_names(record_passed_preflight(polled(workflowUid="other"), after_a_stop())) == ["cp", "w"]
+
+
+@pytest.mark.parametrize(
+    ("record", "arguments", "is_bound"),
+    [
+        (after_a_stop(), {}, False),
+        (after_a_stop(is_repair=True), {"repair": "true"}, False),
+        (after_a_stop(is_repair=True), {"repairMachines": "w-1"}, True),
+        (after_a_stop(Origin.TRIGGER), {}, True),
+        (after_a_stop(Origin.BACKSTOP), {}, True),
+    ],
+)
+def test_which_runs_a_stop_binds(record, arguments, is_bound):
+    assert (stop_binding(record, polled(workflowUid="earlier", **arguments).parameters) == record.stop) is is_bound
+
+
+@pytest.mark.parametrize(
+    ("template", "edits", "changed", "is_stopped"),
+    [("b", 1, -10, False), ("b", 1, -90, True), ("b", 2, -10, True), ("a", 1, -10, True), ("b", 1, 10, True)],
+)
+def test_a_stop_that_is_noticed_late_spares_only_a_spec_that_is_certainly_newer(template, edits, changed, is_stopped):
+    generation = seen().pools[1].generation + edits
+    state = with_workers(seen(template=template), generation=generation, spec_changed_at=after(changed))
+    assert ("w" in stopped_names(with_stop(recorded(None), after(-60), state), state)) is is_stopped
+
+
+def test_the_templates_that_a_pending_upgrade_rotates_are_no_new_spec():
+    state = seen(topology=Topology("v1.36.0", "", frozenset("w"), ""))
+    record = with_stop(recorded(), NOON, with_workers(state, version="v1.35.0", pending_upgrade_message="pending"))
+    upgraded = with_workers(state, version="v1.36.0", template_fingerprint="rotated")
+    record = with_current_specs(record, upgraded)
+    assert "w" in stopped_names(record, upgraded)
+    assert "w" not in stopped_names(record, with_workers(upgraded, template_fingerprint="committed"))
+
+
+def test_a_pool_that_is_missing_during_a_restore_stays_stopped():
+    without_workers = replace(seen(), pools=seen().pools_in_scope(Scope.CONTROL_PLANE))
+    assert stopped_names(with_current_specs(after_a_stop(), without_workers)) == ["cp", "w"]
+
+
+def test_kubeadm_fields_that_outdate_no_machine_are_no_new_spec():
+    config = {"files": [{"path": "/a"}]}
+    in_place = {"clusterConfiguration": {"dns": {"imageTag": "v2"}}, "joinConfiguration": {"discovery": {"file": "x"}}}
+    assert kubeadm_config_hash(config | in_place) == kubeadm_config_hash(config)
+    assert kubeadm_config_hash({"files": [{"path": "/b"}]}) != kubeadm_config_hash(config)
+    assert in_place["clusterConfiguration"]["dns"]
