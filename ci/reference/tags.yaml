@@ -145,7 +145,8 @@ unused-permit:
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
   means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
-  do: Wait while the new Node starts its pods. Otherwise fix the named pod, or revert the commit. If the loss is intended, run the
+  do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
+    [revert the commit](a-failed-rollout.md#if-you-revert-instead). If the loss is intended, run the
     printed `gate skip --workloads` command.
 
 # Preconditions
@@ -155,9 +156,9 @@ disruption-budget:
   do: Add a replica, or correct the budget. If Longhorn or CloudNativePG owns it, add a `storage` entry instead.
 downgrade:
   means: The control plane would go back to a minor version that none of its machines runs. If it goes back by only one, `verify` just
-    warns, because the commit may revert an unfinished upgrade.
-  do: Restore the control plane's version in git. You can still revert Talos workers, but kubeadm workers need the control plane's minor
-    version.
+    warns, because the commit may revert an unfinished upgrade. The same goes for [etcd on Talos](design/decisions.md#the-version-of-etcd).
+  do: Keep or restore the control plane's version in git. You can still revert Talos workers, but kubeadm workers need the control plane's
+    minor version. **If you waive `downgrade/POOL/etcd` by mistake, a member is wiped, and its successor cannot join.**
 host-contention:
   means: Another machine is waiting for a host, and could take the one that this removal frees.
   do: Add a host, or scale down the pool of the waiting machine. **Before you scale down, give the waiting Machine the
@@ -359,7 +360,8 @@ no-effect:
   means: In a run, a machine, pool or waiver that you named matches nothing that the run can act on. In `plan`, an edit [does less than it
     seems to](design/decisions.md#which-edits-replace-machines).
   do: Correct or remove the name; `--machine` cannot replace a machine that is up to date. To apply an edit to the whole pool, point it at a
-    template with a new name, **which replaces its machines**.
+    template with a new name, **which replaces its machines**. Talos' bootstrap manifests need
+    [a further step](your-first-upgrade.md#5-update-the-add-ons).
 note:
   means: The run warns of something in the objects that it reads.
   do: Check the object that the message names.

@@ -66,6 +66,7 @@ class MachineFacts:
     created_at: datetime
     version: str = ""
     """The Kubernetes version in the Machine's spec. Empty if unset."""
+    bootstrap_config_name: str = ""
     certificates_expire_at: datetime | None = None
     """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
 
@@ -85,6 +86,8 @@ class MachineFacts:
     # the Node
     node_name: str
     """The name of the Machine's Node. Empty until one has registered."""
+    talos_version: str = ""
+    """The release of Talos that the Node reports, such as `v1.13.9`. Empty without a Node, and for another OS."""
     waiting_for_node_message: str = ""
     """Cluster API's message about the Node that it waits for. Empty if there is no message or the Node exists."""
     node_ready_status: Ready = Ready.UNKNOWN

@@ -44,6 +44,8 @@ class RuleFinding:
     """The NAME of the waiver `RULE/NAME`. By default it is the name of the object to correct."""
     unchecked_summary: str = ""
     """A short form of the text, for something that offline commands normally cannot check."""
+    remedy: str = ""
+    """The fix, if the text leaves it out. It takes the place of a run's usual advice to correct or revert."""
 
     @property
     def waiver_name(self) -> str:
@@ -72,13 +74,14 @@ class Rule:
 
 def format_for_offline(rule: Rule, finding: RuleFinding, waivers: Collection[str]) -> tuple[RuleLevel, str]:
     """Return a finding's level and text for the commands that read files. Only ERROR refuses."""
+    text = f"{finding.text}; {finding.remedy}" if finding.remedy else finding.text
     if finding.level is RuleLevel.UNKNOWN:
-        return RuleLevel.WARNING, finding.text
+        return RuleLevel.WARNING, text
     if finding.level is not RuleLevel.ERROR:
-        return finding.level, finding.text
+        return finding.level, text
     if is_waived(waivers, rule.precondition_id, finding.waiver_name):
-        return RuleLevel.WARNING, f"waived: {finding.text}"
-    return RuleLevel.ERROR, f"{finding.text}; {waiver_instructions(rule.precondition_id, finding.waiver_name)}"
+        return RuleLevel.WARNING, f"waived: {text}"
+    return RuleLevel.ERROR, f"{text}; {waiver_instructions(rule.precondition_id, finding.waiver_name)}"
 
 
 def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:

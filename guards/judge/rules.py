@@ -7,6 +7,8 @@ Each entry has the rule's function, the precondition under which a run reports i
 from collections.abc import Iterable, Iterator
 
 from guards.judge import images, kubeadm, talos_support, talos_versions, upgrade_path, versions
+from guards.judge.bootstrap_manifests import manifests_stay_old
+from guards.judge.etcd import etcd_too_old
 from guards.judge.findings import Rule, RuleFinding
 from guards.judge.flags.rules import removed_flag
 from guards.judge.servers import on_each_server
@@ -23,8 +25,12 @@ SKEW_RULE = Rule(upgrade_path.worker_skew, precondition_id="version-skew")
 GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
 
+ETCD_RULE = Rule(on_each_server(etcd_too_old), precondition_id="downgrade")
+
 COMPARISON_RULES = (
     *GATE_VERSION_RULES,
+    ETCD_RULE,
+    Rule(manifests_stay_old, precondition_id="talos-config", verify_id="no-effect"),
     Rule(kubeadm.provider_too_old, precondition_id="version-skew", verify_id="provider-version"),
 )
 """The rules that can find more if they know the pool before the change."""

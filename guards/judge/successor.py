@@ -90,6 +90,14 @@ class ConfigObject:
         return not self.is_substituted and bool(VARIABLE_PATTERN.search(text))
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class Member:
+    """A running machine of a Talos control plane."""
+
+    talos_version: str  # empty if its Node reports none
+    config: ConfigObject | None  # the TalosConfig with which it was installed, if that still exists
+
+
 class InvalidPatchYaml(ValueError):
     """A patch cannot be parsed. The message completes "the patch ..." and quotes nothing of it."""
 
@@ -169,6 +177,8 @@ class Successor:
     """For a MachineDeployment, the next machine of its cluster's control plane."""
     before_change: "Successor | None" = None
     """The same pool before the change."""
+    members: tuple[Member, ...] | None = None
+    """For a Talos control plane, the etcd members that the machine would join."""
     capabilities: Capabilities = field(default_factory=Capabilities)
     _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
 

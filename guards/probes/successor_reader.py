@@ -4,13 +4,17 @@ The rules of `guards.judge` also check files in git, so they take each object as
 line number. A value from the cluster has `NO_LOCATION` instead.
 """
 
+from dataclasses import replace
+
+from guards.core.gate.conditions.upgrade_path import members_at_next_join
 from guards.core.gate.machines.versions import parse_version_numbers
-from guards.core.model import Pool
+from guards.core.model import Machine, Pool
 from guards.judge.kubeadm import needs_kubelet_binding
-from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Successor
+from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Member, Successor
 from guards.judge.talos.releases import find_provider_talos
 from guards.kube.access import CLUSTER
 from guards.kube.capi.templates import parse_machine_template
+from guards.kube.errors import NotFound
 from guards.kube.fields import get_dict
 from guards.parameters import Scope
 from guards.probes import talos_inputs
@@ -65,6 +69,29 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,
     )
+
+
+def with_members(context: ProbeContext, pool: Pool, successor: Successor) -> Successor:
+    """Add the etcd members to the next machine of a Talos control plane. Raises the errors of guards.kube.errors."""
+    if not (successor.is_control_plane and successor.uses_talos):
+        return successor
+    members = [
+        Member(machine.talos_version, read_own_config(context, pool, machine))
+        for machine in members_at_next_join(context.snapshot, pool)
+    ]
+    return replace(successor, members=tuple(members))
+
+
+def read_own_config(context: ProbeContext, pool: Pool, machine: Machine) -> ConfigObject | None:
+    """Return the bootstrap configuration of a control-plane machine, or None if it does not exist."""
+    kind, name = context.adapter_of(pool).bootstrap, machine.bootstrap_config_name
+    if not name:
+        return None
+    try:
+        config = context.cached((kind, name), lambda: context.cluster.get(kind, context.namespace, name))
+    except NotFound:
+        return None
+    return to_config_object(kind.name, name, config, "spec")
 
 
 def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObject | None]:

@@ -9,11 +9,12 @@ from collections.abc import Iterable, Iterator
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.findings import Rule, RuleLevel
-from guards.judge.rules import GATE_VERSION_RULES, RULES, TABLE_RULES, judge
+from guards.judge.rules import ETCD_RULE, GATE_VERSION_RULES, RULES, TABLE_RULES, judge
 from guards.judge.successor import Capabilities, Successor
 from guards.kube.errors import KubeError, Unauthenticated, VersionRegressed
 from guards.probes.context import ProbeContext
-from guards.probes.successor_reader import read_successor
+from guards.probes.successor_reader import read_successor, with_members
+from guards.shared.remedies import safe_remedy
 from guards.shared.text import printable
 
 IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition_id == "missing-image")
@@ -32,8 +33,10 @@ def check_templates(context: ProbeContext, pool: Pool) -> Iterator[PreconditionO
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return
 
-    yield from evaluate_rules(pool, successor, TABLE_RULES)
-    other_rules = [rule for rule in CONFIGURATION_RULES if rule not in TABLE_RULES]
+    successor = with_members(context, pool, successor)
+    table_rules = (ETCD_RULE, *TABLE_RULES)
+    yield from evaluate_rules(pool, successor, table_rules)
+    other_rules = [rule for rule in CONFIGURATION_RULES if rule not in table_rules]
     for outcome in evaluate_rules(pool, successor, other_rules):
         # The remaining outcomes would only tell the user that talosctl is off.
         if outcome.status is Status.FAILED or outcome.is_warning:
@@ -54,6 +57,7 @@ def evaluate_rules(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> I
             object_name=finding.waiver_name,
             message=printable(message, _MAX_MESSAGE_CHARS),
             is_warning=finding.level is RuleLevel.WARNING,
+            remedies=(safe_remedy(finding.remedy),) if finding.remedy else (),
         )
         outcomes.append(outcome)
     return iter(dict.fromkeys(outcomes))

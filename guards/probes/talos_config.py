@@ -13,7 +13,7 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.successor import Capabilities
 from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
-from guards.probes.successor_reader import read_successor
+from guards.probes.successor_reader import read_successor, with_members
 from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules
 from guards.shared.remedies import safe_remedy
 from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
@@ -46,4 +46,4 @@ def check_talos_config(context: ProbeContext, pool: Pool) -> Iterator[Preconditi
                 remedies=(fix,),
             )
 
-        yield from evaluate_rules(pool, successor, CONFIGURATION_RULES)
+        yield from evaluate_rules(pool, with_members(context, pool, successor), CONFIGURATION_RULES)

@@ -100,7 +100,7 @@ def _headline(poll: Poll, failure: RunFailure, verb: str) -> str:
 
 def _failure_impact(situation: Situation, failure: RunFailure) -> str:
     if failure.needs_commit:
-        return "Correct or revert the change in git. Until then, preflight refuses every run."
+        return "Correct the spec in git. Until then, preflight refuses every run."
     if unacknowledged_failures(situation):
         return "The next run needs --acknowledge."
     return "The specs have not changed since."

@@ -15,8 +15,8 @@ from typing import NamedTuple
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.comparisons import (
-    REVERT_COMMIT_REMEDY,
     needs_workload_comparison,
+    revert_commit_remedy,
     skip_workloads_remedy,
 )
 from guards.core.gate.conditions.completion import needs_run_to_complete
@@ -78,7 +78,7 @@ def _awaiting_run_notice(
     last_wait_sentences = _describe_last_wait(situation, replacement)
     workload_wait = _last_workload_wait(situation, replacement)
     workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
-    workload_remedies = _inspect_or_revert_remedies(workload_wait) if workload_wait else []
+    workload_remedies = _inspect_or_revert_remedies(situation, workload_wait) if workload_wait else []
     submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
     skip_offer = _offer_to_skip(situation, replacement)
 
@@ -130,8 +130,9 @@ def _describe_last_wait(situation: Situation, replacement: Replacement) -> list[
     return []
 
 
-def _inspect_or_revert_remedies(wait: Wait) -> list[Remedy]:
-    return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERT_COMMIT_REMEDY]
+def _inspect_or_revert_remedies(situation: Situation, wait: Wait) -> list[Remedy]:
+    revert = revert_commit_remedy(situation.poll)
+    return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == revert]
 
 
 def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait | None:

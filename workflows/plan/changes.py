@@ -10,8 +10,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from guards.core.model import Pool
+from guards.judge.successor import Capabilities
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
+from guards.parameters import Scope
 from workflows.plan.classes import find_topology_changes
 from workflows.plan.commit import PoolChange
 from workflows.verify.edits.compared_fields import pool_version
@@ -21,6 +23,7 @@ from workflows.verify.rules import changes, immutable_templates, pool_manifest
 from workflows.verify.rules.class_changes import TopologyCluster
 from workflows.verify.rules.pairs import find_cluster_name
 from workflows.verify.rules.references import resolve_references
+from workflows.verify.rules.successor_reader import SuccessorReader
 from workflows.verify.tree import AppliedObject, ObjectChange, Tree
 
 
@@ -47,8 +50,11 @@ def find_replaced_pools(new_tree: Tree, old_tree: Tree) -> dict[ClusterKey, list
     Raises Malformed.
     """
     by_cluster: dict[ClusterKey, list[PoolChange]] = {}
+    reader = SuccessorReader(new_tree, Capabilities())
     for pair in changes.pair_with_base_objects(new_tree, old_tree):
         for change in _changes_of(new_tree, old_tree, pair):
+            if change.pool.scope is Scope.CONTROL_PLANE:
+                change = replace(change, successor=next(reader.successors(*pair.after), None))
             by_cluster.setdefault(cluster_key_of(new_tree, pair.after), []).append(change)
     return by_cluster
 

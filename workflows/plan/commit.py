@@ -5,11 +5,15 @@ The rules of a run can then be evaluated as if Cluster API had already seen the 
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from guards.core.model import MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Scope
+
+if TYPE_CHECKING:
+    from guards.judge.successor import Successor
 
 NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
@@ -30,6 +34,8 @@ class PoolChange:
     """A description of each changed field. Only the path is given if the value may be secret."""
     is_topology_version_only: bool = False
     """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
+    successor: "Successor | None" = field(default=None, compare=False, repr=False)
+    """For a control plane, its next machine after the commit."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,9 +4,9 @@
 do: withhold its permits, evaluate the precondition itself, or miss the problem because the probe is disabled.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from guards.core.explain.unchecked import WARNING_KEY, disabled_probes, unchecked_preconditions
+from guards.core.explain.unchecked import WARNING_KEY, disabled_probes, unchecked_finding, unchecked_preconditions
 from guards.core.gate.conditions.precondition_findings import outcome_to_finding
 from guards.core.gate.conditions.preconditions import (
     RULES_BY_PROBE,
@@ -33,6 +33,15 @@ def unmet_precondition_notices(poll: Poll) -> Iterator[Insight]:
     yield from _per_machine_notices(poll)
     yield from _unchecked_precondition_notices(poll)
     yield from _disabled_probe_notices(poll)
+
+
+def commit_outcome_notices(poll: Poll, outcomes: Iterable[PreconditionOutcome]) -> Iterator[Insight]:
+    """Yield a notice for each precondition that would not pass once the previewed commits are applied."""
+    for outcome in outcomes:
+        if finding := unchecked_finding(poll, outcome):
+            yield notice_from_finding(Level.WARNING if finding.key == WARNING_KEY else Level.INFO, finding)
+        else:
+            yield notice_from_finding(Level.ERROR, outcome_to_finding(outcome), impact=_describe_impact(poll, outcome))
 
 
 def _unguarded_volume_notices(poll: Poll) -> Iterator[Insight]:
@@ -109,6 +118,9 @@ def _probe_to_enable(poll: Poll, outcome: PreconditionOutcome) -> Probe | None:
     outcomes_by_probe = poll.snapshot.probe_results.outcomes_by_probe
     if any(outcome in outcomes_by_probe.get(probe, ()) for probe in enabled):
         return None
+    if outcome.rule == "downgrade" and outcome.object_name.endswith("/etcd"):
+        reads_templates = enabled.keys() & {Probe.REFERENCES, Probe.TALOSCTL, Probe.IMAGES}
+        return None if reads_templates else Probe.REFERENCES
     for probe, rules in RULES_BY_PROBE.items():
         if outcome.rule in rules:
             return None if probe in enabled else probe

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from guards.core.outcomes import PreconditionOutcome
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Result
 from guards.shared.durations import parse_duration
@@ -36,6 +37,8 @@ class RunPreview:
     """The git range that `plan` previews, as if its commits were already applied. Empty if there is none."""
     git_notices: tuple[Insight, ...] = ()
     """The problems that `plan` found in the manifests of the commits that it is previewing."""
+    commit_outcomes: tuple[PreconditionOutcome, ...] = ()
+    """The preconditions that did not pass for the commits' next machines, given the machines that run now."""
     other_cluster_pool_names: tuple[str, ...] = ()
     """The pools of other Clusters that are also changed by the commits being previewed."""
     credential_expires_at: datetime | None = None

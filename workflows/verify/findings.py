@@ -89,7 +89,7 @@ RULES = {
     "removed-flag": "no Kubernetes component gets a removed flag or feature gate, or a locked gate's other value",
     "provider-version": "the kubeadm provider can roll out the new Kubernetes version (compared with git; a warning)",
     "minor-skip": "a control plane goes up by one minor version at most (compared with git)",
-    "downgrade": "a control plane does not go down (compared with git; only a warning for one minor version)",
+    "downgrade": "a control plane does not go down (compared with git; a warning for one minor version, and for etcd)",
     "missing-image": "every image reference is valid",
     "reference": "every referenced template, Cluster and control plane exists",
     "immutable": "a changed template has a new name, and immutable fields are unchanged (compared with git)",
@@ -103,5 +103,6 @@ RULES = {
     "gate": "in enforce mode, the gate can hold each pool that is neither exempt nor of an unsupported kind",
     "safeguard": "the config file loses no key such as `protect` or `storage` (compared with git; a warning)",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
+    "no-effect": "no machine is replaced for an edit to Talos' bootstrap manifests (compared with git; a warning)",
 }
 """The requirement that each rule checks, by rule id."""

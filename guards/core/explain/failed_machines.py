@@ -13,6 +13,7 @@ from guards.core.explain.manual_repairs import sibling_machines
 from guards.core.explain.new_machines import is_starting
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.upgrade_path import revert_limit
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.data_holders import hosts_keep_disks
 from guards.core.gate.machines.health import is_down, never_had_a_node
@@ -88,7 +89,7 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
 
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
-        yield new_run_remedy(submit_command, Step(f"if the spec is at fault, {revert}"))
+        yield new_run_remedy(submit_command, Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}"))
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:

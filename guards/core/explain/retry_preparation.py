@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.upgrade_path import revert_limit
 from guards.core.gate.machines.accounting import machines_in_set
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
@@ -63,7 +64,7 @@ def _plan_revert(poll: Poll, pool: Pool, successor: Machine) -> _RevertPlan:
     if successor.outdated_reasons:
         another_goes_first = any(machine_set.is_outdated for machine_set in older_sets)
     else:
-        commits.append(f"revert or correct the last change to {pool}")
+        commits.append(f"revert or correct the last change to {pool}{revert_limit(poll.snapshot)}")
         another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
 
     if not another_goes_first or is_down(successor, poll):

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from guards.core.gate.conditions.preconditions import is_outcome_waived, precondition_outcomes
-from guards.core.outcomes import Status
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe, parse_probes
@@ -18,12 +18,19 @@ def unchecked_preconditions(poll: Poll) -> Iterator[Finding]:
     certain, the finding has the key `WARNING_KEY`.
     """
     for outcome in precondition_outcomes(poll):
-        if is_outcome_waived(poll, outcome):
-            yield Finding(outcome.rule, f"waived: {outcome.message}", subject=outcome.pool_reference)
-        elif outcome.status is Status.SKIPPED:
-            key = WARNING_KEY if outcome.is_warning else "not checked"
-            text = f"{key}: {outcome.message}"
-            yield Finding(outcome.rule, text, subject=outcome.pool_reference, remedies=outcome.remedies, key=key)
+        if finding := unchecked_finding(poll, outcome):
+            yield finding
+
+
+def unchecked_finding(poll: Poll, outcome: PreconditionOutcome) -> Finding | None:
+    """Return the finding for an outcome that is waived or skipped, or None if the outcome blocks permits."""
+    if is_outcome_waived(poll, outcome):
+        return Finding(outcome.rule, f"waived: {outcome.message}", subject=outcome.pool_reference)
+    if outcome.status is not Status.SKIPPED:
+        return None
+    key = WARNING_KEY if outcome.is_warning else "not checked"
+    text = f"{key}: {outcome.message}"
+    return Finding(outcome.rule, text, subject=outcome.pool_reference, remedies=outcome.remedies, key=key)
 
 
 def disabled_probes(poll: Poll) -> list[Probe]:

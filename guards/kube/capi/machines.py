@@ -4,6 +4,7 @@ Cluster API has two formats of conditions: the legacy one of v1beta1, and the ne
 both. Where they are stored depends on `version`, the API version at which the Machine was read.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -67,6 +68,7 @@ pause.
 """
 MAX_DELETION_CHARS = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
+_TALOS_OS_IMAGE = re.compile(r"Talos \((v\d{1,4}\.\d{1,4}\.[-\w.]{1,60})\)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,8 +88,6 @@ class ParsedMachine(MachineFacts):
     """
     has_only_legacy_conditions: bool
     """Whether the Machine has legacy v1beta1 conditions, but no v1beta2-style ones."""
-    bootstrap_config_name: str
-    """The name of the Machine's bootstrap configuration."""
     infrastructure_ref: Reference
     labels: Mapping[str, str]
     control_plane_machine: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
@@ -111,6 +111,7 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
     deleting_since = get_time(machine, "metadata", "deletionTimestamp")
     deleting_condition = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
     node_name = get_str(machine, "status", "nodeRef", "name")
+    talos = _TALOS_OS_IMAGE.fullmatch(get_str(machine, "status", "nodeInfo", "osImage"))
     infrastructure_ready = is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
 
     is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
@@ -143,6 +144,7 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         legacy_health=read_legacy_health(machine) if has_legacy_health else None,
         has_only_legacy_conditions=has_only_legacy_conditions,
         node_name=node_name,
+        talos_version=talos[1] if talos else "",
         waiting_for_node_message="" if node_name else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,

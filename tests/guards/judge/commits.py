@@ -51,8 +51,10 @@ def with_kubeadm(rule: str, level: str, config: dict[str, Any]) -> Commit:
 
 
 CLOUD = "{extraArgs: {cloud-provider: external}}"
-OF_A_KUBEADM_CONTROL_PLANE = {"provider_too_old"}
-"""The rules that these commits cannot show, because their control plane is Talos. See test_kubeadm.py."""
+TESTED_ELSEWHERE = {"provider_too_old", "etcd_too_old", "manifests_stay_old"}
+"""The rules that these commits cannot show. The first needs a kubeadm control plane (test_kubeadm.py), and the others
+the machines' earlier configuration (tests/workflows/plan/test_talos_upgrades.py).
+"""
 COMMITS = (
     Commit("", version="v1.34.2"),
     Commit("", talos=installer("v1.13.9", "v1.11"), version="v1.35.0", on_control_plane=True),

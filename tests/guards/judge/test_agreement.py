@@ -28,7 +28,7 @@ from guards.probes.prober import Prober
 from guards.probes.talos_config import check_talos_config
 from guards.shared.preconditions import parse_probes
 from guards.talos.talosctl import TALOSCTL_ENV_VAR
-from tests.guards.judge.commits import BEFORE, COMMITS, OF_A_KUBEADM_CONTROL_PLANE, Commit, varied
+from tests.guards.judge.commits import BEFORE, COMMITS, TESTED_ELSEWHERE, Commit, varied
 from tests.support.core.builders import old, parameters, pool, snapshot
 from tests.support.probes.images import environment
 from tests.support.probes.workers import Stored, stored
@@ -179,7 +179,7 @@ def fired(monkeypatch: pytest.MonkeyPatch) -> set[tuple[str, str]]:
 
 
 def test_the_commits_cover_every_rule() -> None:
-    assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES} - OF_A_KUBEADM_CONTROL_PLANE
+    assert {each.rule for each in COMMITS} - {""} == {each.name for each in rules.RULES} - TESTED_ELSEWHERE
 
 
 def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple[str, str]]) -> list[str]:

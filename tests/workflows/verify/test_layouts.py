@@ -13,7 +13,15 @@ from tests.support.verify.trees import committed
 from workflows.verify.findings import RULES, VerifyFinding
 from workflows.verify.judge import NOT_APPLIED_SUFFIX, verify_folder
 
-OF_ANY_LAYOUT = {"minor-skip", "downgrade", "version-skew", "missing-image", "removed-flag", "provider-version"}
+OF_ANY_LAYOUT = {
+    "minor-skip",
+    "downgrade",
+    "version-skew",
+    "missing-image",
+    "removed-flag",
+    "provider-version",
+    "no-effect",
+}
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
 OF_A_REMOVAL = {"teardown"}
 """A variant only changes lines. test_teardown.py covers this rule."""

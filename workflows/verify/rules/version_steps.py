@@ -1,4 +1,4 @@
-"""Check the Kubernetes version changes of a commit with the rules of `guards.judge`.
+"""Check a commit with the rules of `guards.judge` that compare a pool with its earlier version.
 
 The rules take a `Successor`, which describes the next machine of a pool.
 """
@@ -19,7 +19,7 @@ from workflows.verify.tree import ObjectChange, Tree
 
 
 def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
-    """Yield the version changes that Kubernetes or Cluster API does not support."""
+    """Yield the version changes that are not supported, and the edits that new machines do not apply."""
     reader = SuccessorReader(tree, Capabilities())
     old_reader = SuccessorReader(before, Capabilities())
     evaluator = Evaluator(reader)
@@ -33,16 +33,17 @@ def check_version_steps(tree: Tree, before: Tree, since: str) -> Iterator[Verify
 def _changed_successors(change: ObjectChange, reader: SuccessorReader, old_reader: SuccessorReader) -> list[Successor]:
     """Return the successors of a changed object whose version has to be checked.
 
-    Workers are checked only if the change rolls them out. A control plane is paired with its earlier version.
+    Workers are checked only if the change rolls them out. Each is paired with its earlier version.
     """
     applier, manifest = change.after
+    pairs = zip(reader.successors(applier, manifest), old_reader.successors(*change.before), strict=False)
     if manifest.is_kind(MACHINE_DEPLOYMENT):
-        workers = reader.successors(applier, manifest)
-        return [replace(worker, is_rolling=True) for worker in workers if parallel.find_rollout_fields(change)]
+        if not parallel.find_rollout_fields(change):
+            return []
+        return [replace(new, is_rolling=True, before_change=old) for new, old in pairs]
     if manifest.is_kind(CLUSTER) and _chains_upgrades(topology.find_cluster_class(reader.tree, applier, manifest)):
         return []
 
-    pairs = zip(reader.successors(applier, manifest), old_reader.successors(*change.before), strict=False)
     control_planes = [replace(new, before_change=old) for new, old in pairs if new.is_control_plane]
     return control_planes[:1]  # a Talos control plane can have two configurations, but they share its version
 

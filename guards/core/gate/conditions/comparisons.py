@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.conditions.upgrade_path import revert_limit
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
@@ -85,6 +86,11 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
         yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
 
 
+def revert_commit_remedy(poll: Poll) -> Remedy:
+    """Return `REVERT_COMMIT_REMEDY`, limited to the workers if the control plane may be unable to go back."""
+    return safe_remedy(REVERT_COMMIT_REMEDY.text + revert_limit(poll.snapshot))
+
+
 def connect_cluster_remedy(poll: Poll) -> Remedy:
     """Return the remedy for a workload cluster that the run cannot read."""
     return safe_remedy("if access is missing, connect the cluster", commands.cli(poll, "connect"))
@@ -108,7 +114,7 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
     stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
         # The API server that does not answer may be the successor's.
-        revert = (REVERT_COMMIT_REMEDY,) if record.scope is Scope.CONTROL_PLANE else ()
+        revert = (revert_commit_remedy(poll),) if record.scope is Scope.CONTROL_PLANE else ()
         return Wait(
             "workload",
             f"{subject} cannot be compared",
@@ -126,7 +132,7 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
         # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
-    remedies += [REVERT_COMMIT_REMEDY, stop_waiting, *waiver_remedies(poll, reading.regressions)]
+    remedies += [revert_commit_remedy(poll), stop_waiting, *waiver_remedies(poll, reading.regressions)]
     reason = "; ".join(regression.text for regression in described)
     if omitted_count := len(reading.regressions) - len(described):
         reason += f"; and {omitted_count} more"

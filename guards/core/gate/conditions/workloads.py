@@ -15,12 +15,12 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import find_baseline, find_original_baseline
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
 from guards.core.gate.conditions.comparisons import (
-    REVERT_COMMIT_REMEDY,
     comparison_waits,
     connect_cluster_remedy,
     latest_reading,
     latest_regressions,
     needs_workload_comparison,
+    revert_commit_remedy,
     skip_workloads_remedy,
 )
 from guards.core.gate.conditions.hooks import find_successor
@@ -133,7 +133,7 @@ def find_broken_workloads(poll: Poll) -> dict[str, Wait]:
             (wait,) = comparison_waits(poll, record)
             # Neither a skip nor a waiver ends the other hold.
             remedies = [
-                each for each in wait.remedies if each.purpose is Purpose.INSPECT or each == REVERT_COMMIT_REMEDY
+                each for each in wait.remedies if each.purpose is Purpose.INSPECT or each == revert_commit_remedy(poll)
             ]
             broken[record.successor_name] = replace(wait, pool=pool_reference(poll, record), remedies=tuple(remedies))
         elif (reading is None or reading.error) and record.successor_name in poll.run_state.broken_workloads:

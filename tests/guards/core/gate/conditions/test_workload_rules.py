@@ -175,6 +175,14 @@ def test_regressions_get_one_inspection_every_fix_and_the_ways_to_accept_them():
     assert accept.loss is waive.loss is Risk.SAFEGUARDS
 
 
+def test_the_advice_to_revert_keeps_a_control_plane_that_an_older_etcd_could_not_join():
+    poll = compared(reading(regressions=(WEB,)))
+    upgraded = tuple(replace(machine, talos_version="v1.14.0") for machine in poll.snapshot.machines)
+    (wait,) = comparison_waits(with_snapshot(poll, machines=upgraded), RECORD)
+    (advice,) = (remedy.text for remedy in wait.remedies if "revert" in remedy.text)
+    assert "keep the control plane on Talos v1.14 or newer" in advice
+
+
 def test_failed_comparison_shows_its_error_and_offers_to_connect():
     poll = compared(reading(error="401"))
     (wait,) = comparison_waits(poll, RECORD)
