@@ -54,7 +54,7 @@ class CheckMonitor:
             outcome = CheckOutcome(CheckState.UNKNOWN, printable(f"internal error: {error!r}", MAX_OUTCOME_LENGTH))
 
         passed = outcome.state is CheckState.PASSING
-        new_reading = CheckReading(started_at, outcome.message)
+        new_reading = CheckReading(started_at, outcome.message, is_failed_read=outcome.state is CheckState.UNKNOWN)
         reading = merge_check_reading(previous, new_reading, passed, self.clock.now(), self.clock.server_ahead())
         self._latest[check] = reading
         if previous is None or previous.passing_since != reading.passing_since:

@@ -42,6 +42,8 @@ class DataRisk:
     """The NAME in the waiver `last-copy/NAME`, which accepts this risk. Empty if the risk cannot be waived."""
     message: Annotated[str, stored_as("text")]
     remedies: tuple[Remedy, ...] = ()
+    is_failed_read: bool = False
+    """Whether the state of the data could not be read, as opposed to a known risk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

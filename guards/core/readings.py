@@ -43,6 +43,8 @@ class CheckReading:
     """
     last_passing_period: PassingPeriod | None = None
     """The latest period in which the health check passed. It is kept after the check fails."""
+    is_failed_read: bool = False
+    """Whether the check's source could not be queried."""
 
     def is_fresh(self, now: datetime) -> bool:
         return now - self.started_at <= MAX_CHECK_AGE

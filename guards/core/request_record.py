@@ -31,7 +31,7 @@ from guards.core.observations import MachineSpec, Stop, is_same_spec, machine_sp
 from guards.parameters import SCOPES, Scope
 from guards.shared.stored import stored_as
 
-# The notification topics that concern one request. A new request clears them from the record.
+# The notification topics that concern one request, alone or as a topic's first word. A new request clears them.
 ENDED_TOPIC = "ended"
 RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"
@@ -207,7 +207,7 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
 def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequest | None) -> RequestRecord:
     """Replace the request, and forget how the earlier one ended."""
     request_topics = (ENDED_TOPIC, RECOVERED_TOPIC, HELD_TOPIC)
-    notified = {topic: at for topic, at in record.notified_at_by_topic.items() if topic not in request_topics}
+    notified = {topic: at for topic, at in record.notified_at_by_topic.items() if not topic.startswith(request_topics)}
     return replace(
         record,
         cluster_uid=snapshot.cluster.uid,

@@ -121,6 +121,8 @@ class Wait:
     """
     urgent: bool = False
     """Whether an operator is paged immediately."""
+    is_failed_read: bool = dataclasses.field(default=False, compare=False)
+    """Whether something could not be read, and nothing is known to be wrong. That pages only after `stuckAfter`."""
     awaited_description: Annotated[str, stored_as("about")] = dataclasses.field(default="", compare=False)
     """What is awaited, in a few words such as `check ceph`. It is set for the waits that keep a replacement open."""
 

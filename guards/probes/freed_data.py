@@ -35,7 +35,8 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
         last_copies = read_workload_cluster(context, KUBECONFIGS_SECRET, partial(find_wipe_losses, wipe, entry))
         if isinstance(last_copies, FailedRead):
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies.cause, _MAX_CAUSE_CHARS)}"
-            risks.append(DataRisk(waiver_name_for_host(poll, host), cause, failed_read_remedies(context, last_copies)))
+            remedies = failed_read_remedies(context, last_copies)
+            risks.append(DataRisk(waiver_name_for_host(poll, host), cause, remedies, is_failed_read=True))
             continue
 
         for copy in last_copies:

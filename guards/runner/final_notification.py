@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from guards.core.lease_state import LeaseState
+from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import Message, result_message
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
@@ -12,8 +13,13 @@ from guards.parameters import Parameters
 from guards.runner.notifier import DELIVERY_TIMEOUT, FINAL_RETRY_SECONDS, Receiver, loses_messages
 
 
-def send_final_notification(
-    clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, lease_state: LeaseState | None
+def send_final_notification(  # noqa: PLR0913 - `report` has each of these, or None
+    clock: Clock,
+    receiver: Receiver,
+    parameters: Parameters,
+    result: Result,
+    lease_state: LeaseState | None,
+    poll: Poll | None = None,
 ) -> str:
     """Send the run's final notification, with its result. The `report` step calls this.
 
@@ -23,7 +29,7 @@ def send_final_notification(
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
     run_state = _stored_run_state(lease_state, parameters)
-    message = result_message(parameters, result, clock.now(), run_state)
+    message = result_message(parameters, result, clock.now(), run_state, poll)
     had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
     if had_nothing_to_do:
         return ""

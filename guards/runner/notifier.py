@@ -129,7 +129,8 @@ class Notifier:
             return
         # The state of the last step's machines says little about the whole run, so keep only the notes that follow it.
         notes = result.sentence.removeprefix(describe_up_to_date(poll, self._session.scope)).removeprefix("; ")
-        self._deliver(poll, result_message(poll.parameters, replace(result, sentence=notes), poll.now, poll.run_state))
+        message = result_message(poll.parameters, replace(result, sentence=notes), poll.now, poll.run_state, poll)
+        self._deliver(poll, message)
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
         """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""

@@ -146,7 +146,7 @@ def _with_wait_argument(url: str) -> str:
 
 def _webhook_request(url: str, message: Message) -> HttpRequest:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
-    body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
+    body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice", "is_deliberate")}
     body["at"] = message.at.isoformat()
     body["remedies"] = [remedy_to_json(remedy) for remedy in message.remedies]
     return HttpRequest(url, body)
@@ -172,9 +172,9 @@ def _alertmanager_request(url: str, message: Message) -> HttpRequest:
 
 
 def _severity(message: Message) -> str:
-    if message.event is NotificationEvent.FAILED:
-        return "critical"
-    return "warning" if message.urgent else "info"
+    if not message.urgent:
+        return "info"
+    return "critical" if message.event is NotificationEvent.FAILED else "warning"
 
 
 REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], HttpRequest]] = {

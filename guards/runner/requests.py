@@ -10,16 +10,9 @@ from datetime import datetime
 from guards.core.last_run import LastRun
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.request_record import (
-    ENDED_TOPIC,
-    Ending,
-    RequestRecord,
-    with_current_specs,
-    with_ending,
-    with_notification,
-    with_stop,
-)
+from guards.core.request_record import Ending, RequestRecord, with_current_specs, with_ending, with_stop
 from guards.core.requests.admission import decline_unrequested_run
+from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.core.verdict import Result
 from guards.exits import Exit
@@ -155,9 +148,11 @@ def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:
     return record.stopped_at is not None and creation_time(workflow) > record.stopped_at
 
 
-def record_failure_notified(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
+def record_failure_notified(
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, notice: BackstopNotice
+) -> None:
     """Record that the run's failure was notified. If this write fails, the backstop merely reminds too early."""
-    _try_update_record(cluster, parameters, lambda record: with_notification(record, ENDED_TOPIC, _server_time(clock)))
+    _try_update_record(cluster, parameters, lambda record: with_delivery(record, notice, _server_time(clock)))
 
 
 def _try_update_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> str:

@@ -4,8 +4,11 @@ It revokes the permits, which allow machines to be removed, and releases the Lea
 An earlier step may have been killed before it could do either.
 """
 
+from contextlib import suppress
+
 from guards.core.gate.commands import format_rerun_flags
 from guards.core.lease_state import LeaseState, collect_run_metrics
+from guards.core.requests.waiting_work import end_of_run_notice
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
@@ -19,10 +22,12 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo import timelines
 from guards.kube.argo.workflow import wait_for_run_result
 from guards.kube.capi.events import emit_end_event
+from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.permits import read_gate
 from guards.parameters import Parameters
+from guards.runner.backstop.idle_cluster import build_first_poll
 from guards.runner.final_notification import send_final_notification
 from guards.runner.last_departures import record_last_departures
 from guards.runner.requests import record_ending, record_failure_notified
@@ -74,12 +79,18 @@ def _notify(environment: Environment, parameters: Parameters, result: Result, le
     if environment.receiver is None:
         return ""
 
-    delivery_problem = send_final_notification(environment.clock, environment.receiver, parameters, result, lease_state)
+    cluster, clock = environment.cluster, environment.clock
+    has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
+    poll = None
+    if has_failed and lease_state is not None:
+        with suppress(KubeError):
+            poll = build_first_poll(Observer(cluster, clock, parameters).poll(), lease_state, parameters)
+
+    delivery_problem = send_final_notification(clock, environment.receiver, parameters, result, lease_state, poll)
     # The backstop, a periodic job, reminds the operator of a failed run. Recording the delivery delays that.
     # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
-    has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
     if has_failed and _offers_a_command(result) and not delivery_problem:
-        record_failure_notified(environment.cluster, environment.clock, parameters)
+        record_failure_notified(cluster, clock, parameters, end_of_run_notice(poll, lease_state or LeaseState()))
     return delivery_problem
 
 

@@ -129,6 +129,7 @@ def with_wait_start_times(run_state: RunState, lease_state: LeaseState, run: Run
         run_state,
         waiting_since=stored.waiting_since,
         held_since=stored.held_since,
+        cause_since=stored.cause_since,
         repair_target_uids=stored.repair_target_uids,
     )
 

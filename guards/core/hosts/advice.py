@@ -6,10 +6,11 @@ the host is spare, and the run normally only logs a note.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts.last_copies import data_risks
-from guards.core.hosts.problems import blocking_data_risks, describe_problem, describe_risks
+from guards.core.hosts.problems import awaits_only_a_read, blocking_data_risks, describe_problem, describe_risks
 from guards.core.hosts.remedies import build_remedies, rescue_remedy
 from guards.core.hosts.tracking import is_any_host_awaited, is_needed_for_successor, vacated_hosts
 from guards.core.poll import Poll, timestamp_age
@@ -18,7 +19,7 @@ from guards.shared.remedies import Remedy
 
 
 def host_waits(poll: Poll) -> list[Wait]:
-    """Return an urgent wait for each host that needs an operator, as long as a Machine waits for it."""
+    """Return a wait for each awaited host that may need an operator. It is urgent, unless only a read has failed."""
     waits = []
     for host in vacated_hosts(poll):
         if not _is_awaited(poll, host):
@@ -27,7 +28,8 @@ def host_waits(poll: Poll) -> list[Wait]:
         if problem:
             remedies = build_remedies(poll, host)
             key = _notification_key(poll, host)
-            waits.append(Wait("freed-host", f"{host} {problem}", key=key, remedies=remedies, urgent=True))
+            wait = Wait("freed-host", f"{host} {problem}", key=key, remedies=remedies, urgent=True)
+            waits.append(replace(wait, urgent=False, is_failed_read=True) if awaits_only_a_read(poll, host) else wait)
     return waits
 
 
@@ -47,6 +49,8 @@ def urgent_spare_host_findings(poll: Poll) -> list[Finding]:
     """
     findings = []
     for host in vacated_hosts(poll):
+        if awaits_only_a_read(poll, host) and timestamp_age(host.stage_since, poll) < poll.parameters.stuck_after:
+            continue
         is_urgent = host.stage is HostStage.RETURNED or blocking_data_risks(poll, host)
         if is_urgent and (finding := _spare_host_finding(poll, host)):
             findings.append(finding)
@@ -97,6 +101,8 @@ def _notification_key(poll: Poll, host: FreedHost) -> str:
     """
     key = f"{host.server_name} {host.machine_name} {host.stage}"
     risks = blocking_data_risks(poll, host)
+    if awaits_only_a_read(poll, host):
+        return f"{key} unread"
     return f"{key} last-copy/{risks[0].waiver_name}" if risks else key
 
 

@@ -43,8 +43,9 @@ def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
 
 
 def drop_waived_risks(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
-    """Return the first few of the risks that the user has not waived."""
+    """Return the first few of the risks that the user has not waived, with the known ones before failed reads."""
     remaining = [risk for risk in risks if not (risk.waiver_name and _is_risk_waived(poll, risk.waiver_name))]
+    remaining.sort(key=lambda risk: risk.is_failed_read)
     return tuple(remaining[:MAX_RISKS])
 
 
@@ -98,9 +99,7 @@ def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     risks = []
     for wait in filter(is_heartbeat_failure, cluster_heartbeat_waits(poll)):
         safe_remedies = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
-        risks.append(
-            DataRisk(waiver_name=waiver_name_for_host(poll, host), message=wait.reason, remedies=safe_remedies)
-        )
+        risks.append(DataRisk(waiver_name_for_host(poll, host), wait.reason, safe_remedies, wait.is_failed_read))
     return drop_waived_risks(poll, risks)
 
 

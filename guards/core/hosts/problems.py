@@ -54,7 +54,15 @@ def _describe_failed_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> s
 
 def describe_risks(risks: tuple[DataRisk, ...]) -> str:
     causes = "; ".join(risk.message for risk in risks)
+    if all(risk.is_failed_read for risk in risks):
+        return f"must not be rebooted yet, because the other copies of its data cannot be verified: {causes}"
     return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
+
+
+def awaits_only_a_read(poll: Poll, host: FreedHost) -> bool:
+    """Return whether the host's reboot is withheld because a read fails, and no risk to its data is known."""
+    risks = (*blocking_data_risks(poll, host), *blocking_heartbeat_risks(poll, host))
+    return bool(risks) and all(risk.is_failed_read for risk in risks)
 
 
 def blocking_data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:

@@ -44,7 +44,8 @@ def expiry_findings(dates: ExpiryDates, parameters: Parameters, now: datetime) -
         if expiry.at - now <= EXPIRY_WARNING_PERIOD:
             verb = "expired" if expiry.at <= now else "will expire"
             text = f"{expiry.subject} {verb} at {expiry.at:%Y-%m-%d %H:%M} UTC"
-            yield Finding("expiring", text, remedies=(expiry.remedy,), key=expiry.key)
+            key = f"{expiry.key} expired" if expiry.at <= now else expiry.key  # the worse state is news
+            yield Finding("expiring", text, remedies=(expiry.remedy,), key=key)
 
 
 def _list_expiries(dates: ExpiryDates, parameters: Parameters) -> Iterator[_Expiry]:

@@ -3,7 +3,7 @@
 The backstop (the periodic resync) sends this notice if no run is active and it starts none itself. The notice says why
 the rollout is idle and what is left. It suggests a new run only if that run would pass its preflight.
 
-Each notice has a topic, by which repeated notices are recognized:
+Beside its causes, each notice has a topic, by which repeated notices are recognized:
 
 - `ENDED_TOPIC`: the last run ended early, and has reported this work itself.
 - `RECOVERED_TOPIC`: what ended the last run is over, so a new run could continue.
@@ -17,7 +17,7 @@ from guards.core.explain.certificates import describe_due_expiry
 from guards.core.gate import commands
 from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.lease_state import LeaseState
-from guards.core.poll import Poll, is_available
+from guards.core.poll import Poll
 from guards.core.request_record import (
     ENDED_TOPIC,
     HELD_TOPIC,
@@ -27,18 +27,29 @@ from guards.core.request_record import (
     are_specs_unchanged,
 )
 from guards.core.requests.continuation import have_specs_settled
-from guards.core.requests.notices import START_GRACE, BackstopNotice
+from guards.core.requests.notices import (
+    START_GRACE,
+    UNREACHABLE_CAUSE,
+    BackstopNotice,
+    announced_causes,
+    describe_problems,
+    find_machine_problems,
+)
 from guards.core.requests.stops import describe_stop, held_pools
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run
+from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.stopping import replacements_to_finish
+from guards.core.rollout.tracking.attention import are_all_available, is_halted
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
 
+_REFUSED = "refused"
 _ENDING_TEXTS = {
     Ending.FAILED: "the last run failed",
     Ending.CHANGED: "the last run left a later change to the next one",
@@ -65,9 +76,12 @@ class _NextRun(NamedTuple):
     findings: tuple[Finding, ...]
 
 
-def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> BackstopNotice | None:
-    """Return a notice about work that no run is going to do, or None if a run may be about to start."""
-    if _may_start_soon(poll, record):
+def waiting_work_notice(
+    poll: Poll, record: RequestRecord, lease_state: LeaseState, *, has_trigger: bool = True
+) -> BackstopNotice | None:
+    """Return a notice about work that no run is going to do, or None if it is too early for one."""
+    problems = find_machine_problems(poll)
+    if _may_start_soon(poll, record) and not problems:
         return None
 
     next_run = _predict_next_run(poll, lease_state)
@@ -75,14 +89,48 @@ def waiting_work_notice(poll: Poll, record: RequestRecord, lease_state: LeaseSta
     replacement_texts = _describe_open_replacements(poll)
     is_stopped = bool(held_pools(poll, record))
 
-    text = f"{idle_state.reason}: {_summarize_work(poll, replacement_texts)}"
-    remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
-    finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
+    # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
+    is_new_change = idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
+    awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
+    is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
+    if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:
+        return None  # a failed read pages only after `stuckAfter`
 
-    # A deliberate state pages nobody.
-    is_halted_by_operator = is_stopped or poll.snapshot.cluster.hold_annotation is not None
-    is_deliberate = is_halted_by_operator and _are_all_available(poll) and not replacement_texts
-    return BackstopNotice(idle_state.topic, (finding, *next_run.findings), is_deliberate=is_deliberate)
+    is_whole = are_all_available(poll)
+    ended_causes = announced_causes(record) if is_whole and next_run.can_start else ()
+    reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
+    if problems:
+        reason = f"{describe_problems(problems, record)}, and {reason}"
+    elif ended_causes and idle_state.topic != RECOVERED_TOPIC:
+        is_refusal_over = all(cause.startswith(_REFUSED) for cause in ended_causes)
+        reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}, but {reason}"
+
+    text = f"{reason}: {_summarize_work(poll, replacement_texts)}"
+    remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
+    if awaits_turn:
+        remedies = (commands.explain_remedy(poll),)
+    finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
+    causes = (*problems, *_refusal_causes(next_run))
+    return BackstopNotice(idle_state.topic, (finding, *next_run.findings), is_chosen and is_whole, causes, ended_causes)
+
+
+def end_of_run_notice(poll: Poll | None, lease_state: LeaseState) -> BackstopNotice:
+    """Return what counts as announced by a run's last notification. `poll` is None if the Cluster was unreadable."""
+    if poll is None:
+        return BackstopNotice(ENDED_TOPIC, ())
+    causes = [*find_machine_problems(poll), *_refusal_causes(_predict_next_run(poll, lease_state))]
+    if is_cluster_unreachable(poll.snapshot):
+        causes.append(UNREACHABLE_CAUSE)
+    return BackstopNotice(ENDED_TOPIC, (), causes=tuple(causes))
+
+
+def _refusal_causes(next_run: _NextRun) -> list[str]:
+    """Return the rules that would refuse the next run, other than for an unavailable machine."""
+    if next_run.can_start:
+        return []
+    poll = next_run.poll
+    refusals = next_run.findings if are_all_available(poll) else check_configuration(poll)
+    return [f"{_REFUSED} {refusal.rule}" for refusal in refusals]
 
 
 def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
@@ -96,7 +144,12 @@ def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
 def _predict_next_run(poll: Poll, lease_state: LeaseState) -> _NextRun:
     """Evaluate preflight for a run that covers the work left, and acknowledges any failure of the last run."""
     needs_acknowledgement = any(check_last_run(poll, lease_state))
-    arguments = {"scope": scope_for_next_run(poll), "acknowledge": needs_acknowledgement}
+    arguments = {
+        "scope": scope_for_next_run(poll),
+        "acknowledge": needs_acknowledgement,
+        "repair": False,
+        "repair_machines": (),
+    }
     next_poll = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
     result = preflight(next_poll, lease_state, newer_run=None, holder=None)
     return _NextRun(next_poll, needs_acknowledgement, can_start=result.exit is Exit.DONE, findings=result.findings)
@@ -104,7 +157,7 @@ def _predict_next_run(poll: Poll, lease_state: LeaseState) -> _NextRun:
 
 def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) -> _IdleState:
     """Say why no run is active. Each topic has its own reminders, so a change of topic is announced at once."""
-    if next_run.needs_acknowledgement and next_run.can_start and _are_all_available(poll):
+    if next_run.needs_acknowledgement and next_run.can_start and are_all_available(poll):
         return _IdleState(RECOVERED_TOPIC, "the last run failed, and all machines are available again")
     if record.run_ending is Ending.HOLD and poll.snapshot.cluster.hold_annotation is None:
         return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
@@ -126,12 +179,12 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
 
 def _describe_open_replacements(poll: Poll) -> list[str]:
     """Describe the open replacements that may not complete without a run."""
-    are_all_available = _are_all_available(poll)
+    is_whole = are_all_available(poll)
     descriptions = []
     for replacement in replacements_to_finish(poll):
         if not replacement.removal_started_at:
             continue
-        if needs_run_to_complete(poll, replacement) or not are_all_available:
+        if needs_run_to_complete(poll, replacement) or not is_whole:
             descriptions.append(f"{replacement} waits for {replacement.wait_message}")
     return descriptions
 
@@ -151,10 +204,6 @@ def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped_midway: bool
     if is_stopped_midway:
         remedies.append(safe_remedy("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
     # Do not suggest acknowledging a failure while a machine is down: the cause may be a bad commit, not a slow host.
-    if _are_all_available(poll) or not next_run.needs_acknowledgement:
+    if are_all_available(poll) or not next_run.needs_acknowledgement:
         remedies.append(new_run_remedy(commands.submit(next_run.poll)))
     return (*remedies, explain_remedy)
-
-
-def _are_all_available(poll: Poll) -> bool:
-    return all(is_available(machine) for machine in poll.snapshot.machines)

@@ -8,6 +8,7 @@ from guards.core.gate.plan import permits_to_grant
 from guards.core.poll import Poll
 from guards.core.rollout.rules.resuming import is_temporarily_blocked
 from guards.core.rollout.rules.wait_clock import with_waits
+from guards.core.rollout.tracking.attention import BLOCKED_CAUSE
 from guards.parameters import Scope
 
 
@@ -17,7 +18,8 @@ def with_wait_state(poll: Poll, step: Scope) -> Poll:
     updated_poll = with_waits(poll, step)
     if _is_held_by_a_problem(updated_poll, step):
         held_since = previous_state.held_since or poll.snapshot.server_time
-        updated_poll = updated_poll.with_run_state(held_since=held_since)
+        blocked_since = previous_state.cause_since.get(BLOCKED_CAUSE, poll.snapshot.server_time)
+        updated_poll = updated_poll.with_run_state(held_since=held_since, cause_since={BLOCKED_CAUSE: blocked_since})
 
     # `with_waits` stops the clock once the planned delays are over. Keep it running for as long as this step does.
     return updated_poll.with_run_state(

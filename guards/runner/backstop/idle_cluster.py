@@ -55,7 +55,9 @@ class IdleCluster:
         if may_start and (run_name := self._start_run(record)):
             return BackstopReport(f"started {run_name}", is_noteworthy=True)
 
-        notice = waiting_work.waiting_work_notice(self.poll, record, self.lease_state)
+        cluster = self.poll.snapshot.cluster
+        has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
+        notice = waiting_work.waiting_work_notice(self.poll, record, self.lease_state, has_trigger=has_trigger)
         if notice:
             return self.sender.send_if_due(self.poll, record, notice)
         return BackstopReport("has just changed")

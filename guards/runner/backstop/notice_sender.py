@@ -5,10 +5,9 @@ Each delivery is recorded in the Cluster's Lease, so that the step does not repe
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, with_notification
+from guards.core.request_record import RequestRecord
 from guards.core.requests import notices
 from guards.core.requests.notices import BackstopNotice
 from guards.core.rollout.messages.notifications import backstop_message
@@ -45,7 +44,9 @@ class NoticeSender:
             return replace(report, has_unsent_alert=not notice.is_deliberate)
 
         run_name = record.request.submission.name if record.request else ""
-        key = f"{notice.topic} {record.waiting_since} {now:%F}"  # each day's reminder has an ID of its own
+        # Only another attempt to send the same notice has the same ID.
+        last_sent_at = max(record.notified_at_by_topic.values(), default=None)
+        key = f"{notice.topic} {notice.causes} {record.waiting_since} {last_sent_at} {now:%F}"
         message = backstop_message(poll, run_name, key, notice.findings, is_urgent=not notice.is_deliberate)
 
         problem = self._receiver_errors.get(parameters.notify_secret)
@@ -54,9 +55,5 @@ class NoticeSender:
         if problem:
             self._receiver_errors[parameters.notify_secret] = problem
             return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
-        update_request_record(self.api, parameters, lambda stored: _with_delivery(stored, notice, now))
+        update_request_record(self.api, parameters, lambda stored: notices.with_delivery(stored, notice, now))
         return report
-
-
-def _with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) -> RequestRecord:
-    return with_notification(notices.without_old_topics(record, now), notice.topic, now)

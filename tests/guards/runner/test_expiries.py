@@ -36,11 +36,11 @@ def kubeconfig(authority: bytes, client: bytes) -> bytes:
         ("machine_certificates", "cp-1", "--scope control-plane -n runs"),
     ],
 )
-def test_date_is_announced_from_14_days_before_under_one_key(kind, name, command):
+def test_date_is_announced_from_14_days_before_and_again_once_it_has_passed(kind, name, command):
     dates = ExpiryDates(**{kind: {name: NOW + 14 * DAY}})
     assert list(expiry_findings(dates, PARAMETERS, NOW - timedelta(seconds=1))) == []
-    (near,), (past,) = (expiry_findings(dates, PARAMETERS, now) for now in (NOW, NOW + 99 * DAY))
-    assert near.key == past.key != ""
+    (near,), (nearer,), (past,) = (expiry_findings(dates, PARAMETERS, NOW + days * DAY) for days in (0, 13, 14))
+    assert near.key == nearer.key != past.key
     assert command in near.remedies[0].command
 
 

@@ -39,13 +39,29 @@ def test_failed_disk_of_a_peer_withholds_the_reboot_until_it_is_waived(lab):
     assert lab.erased_last_copies == ["w-1"]
 
 
-def test_unreadable_storage_withholds_the_reboot_and_pages_only_once(lab):
+def test_unreadable_storage_withholds_the_reboot_and_pages_nobody_if_it_returns(lab):
     grants = lab.linstor_api.grants
     lab.on_removal("w-1", setattr, lab.linstor_api, "grants", ())
     lab.when_released(lambda: setattr(lab.linstor_api, "grants", grants), delay=RESEND + SOON)
     lab.run(until=lambda: lab.freed.wipes)
     assert RESEND + SOON <= lab.requested_at[0] - lab.released_at < RESEND + 2 * SOON
-    assert len(lab.pages) == 1
+    assert lab.urgent == []
+
+
+def test_storage_that_stays_unreadable_pages_once_after_stuck_after(lab):
+    lab.on_removal("w-1", setattr, lab.linstor_api, "grants", ())
+    lab.run(400, stuckAfter="3m")
+    (page,) = lab.urgent
+    assert "last-copy/w " in page.text
+    assert lab.reboot_requests == {}
+
+
+def test_known_risk_pages_at_once_while_the_storage_is_unreadable(lab):
+    lab.on_removal("w-1", setattr, lab.linstor_api, "grants", ())
+    lab.on_removal("w-1", faults.not_ready, lab, "b-1")
+    lab.run(200, until=lambda: lab.pages, maxConcurrentUnavailable="2")
+    assert lab.seconds < lab.released_at + SOON
+    assert "b-1 has failed" in lab.pages[0].text
 
 
 def test_waiver_of_the_pool_covers_unreadable_storage_and_heartbeats(lab):
@@ -55,11 +71,11 @@ def test_waiver_of_the_pool_covers_unreadable_storage_and_heartbeats(lab):
     assert lab.reboot_requests == {"w-1": 1}
 
 
-def test_reboot_that_lacks_heartbeats_pages_at_once_with_its_waiver(lab):
+def test_reboot_that_lacks_heartbeats_pages_after_stuck_after_with_its_waiver(lab):
     lab.on_removal("w-1", setattr, lab, "readable", False)
-    lab.run(200, until=lambda: lab.pages)
+    lab.run(400, until=lambda: lab.pages, stuckAfter="3m")
     assert lab.reboot_requests == {}
-    assert lab.seconds < lab.released_at + SOON
+    assert lab.released_at + 180 - SOON < lab.seconds < lab.released_at + 180 + SOON
     assert "last-copy/w " in lab.pages[0].text
 
 

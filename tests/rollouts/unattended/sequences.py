@@ -4,7 +4,8 @@ from random import Random
 
 from guards.simulator import faults
 from tests.rollouts.unattended.argo import LOST_PODS
-from tests.rollouts.unattended.installation import PASS, Installation
+from tests.rollouts.unattended.installation import PASS
+from tests.rollouts.unattended.news_judge import JudgedInstallation
 from tests.support.rollouts.lab import DAY, HOUR
 
 EVENTS = []
@@ -23,7 +24,9 @@ class Sequence:
     def __init__(self, seed: int) -> None:
         self.pick = Random(seed).choice
         starts = self.pick((None, "lost-events", "continue", "continue", "all", "all"))
-        self.site = Installation(starts, provider=self.pick(("talos", "kubeadm")), seed=seed)
+        self.site = JudgedInstallation(
+            starts, provider=self.pick(("talos", "kubeadm")), has_trigger=seed % 5 != 4, seed=seed
+        )
 
     def play_after_a_stop(self) -> None:
         """Stop a rollout, go on with events that may or may not end the stop, and then change the control plane."""
@@ -134,9 +137,38 @@ class Sequence:
 
     @event
     def workload_outage(self):
-        self.interrupt(lambda _: faults.cut_workload_api(self.site))
+        self.interrupt(lambda _: self.site.lose_sight())
         self.site.live(PASS)
-        faults.restore_workload_api(self.site)
+        self.site.regain_sight()
+
+    @event
+    def failing_machine(self):
+        """Let a machine fail and recover, or flap, while a change waits."""
+        if self.site.converged:
+            self.site.push("w")
+        names = [machine.name for machine in self.site.machines() if machine.is_serving and not machine.deleted]
+        name = self.pick(names)
+        for _ in range(self.pick((1, 1, 5))):
+            if name in [machine.name for machine in self.site.machines() if machine.node]:
+                self.site.fail(name)
+                self.site.live(self.pick((PASS, 2 * PASS)))
+                self.site.recover(name)
+                self.site.live(self.pick((PASS, 2 * PASS)))
+
+    @event
+    def slow_successor_after_an_ending(self):
+        newest = self.site.machines(self.site.control_plane)[-1].name
+        self.site.plan(f"cp-{int(newest[3:]) + 1}", provision=1.5 * HOUR)
+        self.interrupt(lambda run: self.pick((run.stop, run.terminate, run.crash))())
+        self.site.live(2 * HOUR)
+
+    @event
+    def brake(self):
+        self.commit()
+        self.site.live(self.pick((0, 15, 150)))
+        self.site.brake()
+        self.for_a_while()
+        self.site.release()
 
     @event
     def paused_pool(self):

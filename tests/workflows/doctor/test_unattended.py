@@ -173,6 +173,13 @@ def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder)
     assert problems(doctor, "notify")[1] == []
 
 
+def test_doctor_says_what_stays_unreported_without_a_ping(doctor, cluster, folder):
+    configured(folder, backstopPing=None)
+    code, (unreported, _nobody) = problems(doctor, "notify")
+    assert code == 0
+    assert "without backstopPing, nothing reports that Argo or the management cluster is down" in unreported
+
+
 def test_doctor_reports_a_suspended_left_over_or_missing_backstop(doctor, cluster, folder):
     cluster.the("CronWorkflow", "")["spec"]["suspend"] = True
     assert "argo cron resume" in problems(doctor, "backstop")[1][0]

@@ -109,7 +109,13 @@ def _unreadable_leases_wait(poll: Poll, heartbeats: Heartbeats) -> Wait:
         safe_remedy("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect")),
         _ignore_heartbeats_remedy(poll),
     )
-    return Wait("heartbeat", f"the Node Leases cannot be read ({cause})", key=UNREADABLE_KEY, remedies=remedies)
+    return Wait(
+        "heartbeat",
+        f"the Node Leases cannot be read ({cause})",
+        key=UNREADABLE_KEY,
+        remedies=remedies,
+        is_failed_read=True,
+    )
 
 
 def _disconnected_wait(poll: Poll) -> Wait:

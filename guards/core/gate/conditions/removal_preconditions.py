@@ -41,7 +41,14 @@ def precondition_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
             continue
         finding = _finding_for_pool(outcome, pool)
         has_failed = outcome.status is Status.FAILED
-        yield Wait(outcome.rule, finding.text, key=finding.key, remedies=finding.remedies, urgent=has_failed)
+        yield Wait(
+            outcome.rule,
+            finding.text,
+            key=finding.key,
+            remedies=finding.remedies,
+            urgent=has_failed,
+            is_failed_read=not has_failed,
+        )
 
 
 def find_successor_obstacles(poll: Poll, pool: Pool, machine_name: str) -> list[Finding]:

@@ -67,7 +67,7 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, 
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]
     is_urgent = has_failed and not may_end_by_itself
     key = f"{outcome.rule}/{outcome.object_name}"
-    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent)
+    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent, is_failed_read=not has_failed)
 
 
 def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:

@@ -163,7 +163,9 @@ def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
         if reading and reading.error:
             reason = f"{subject} cannot be read"
             connect = connect_cluster_remedy(poll)
-            yield Wait("baseline", reason, detail=reading.error, key=machine.name, remedies=(connect,))
+            yield Wait(
+                "baseline", reason, detail=reading.error, key=machine.name, remedies=(connect,), is_failed_read=True
+            )
         else:
             yield Wait("baseline", f"{subject} are being read", key=ROUTINE_WAIT_KEY)
 

@@ -58,7 +58,8 @@ def _wait_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
     for wait in poll.run_state.waits:
         needs_approval = wait.suspends and wait.until is None
         is_not_requested_yet = needs_approval and wait != verdict.suspending_wait
-        if wait.urgent or is_not_requested_yet or look_up_rule(wait.rule).is_routine:
+        # The advice for a freed host is to rescue or erase it, which is too much for a read that may work again soon.
+        if wait.urgent or wait.rule == "freed-host" or is_not_requested_yet or look_up_rule(wait.rule).is_routine:
             continue
 
         notes = []

@@ -6,6 +6,7 @@ or time out. A waiting run only reports them, because no machine can be removed 
 
 from collections.abc import Iterator
 
+from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.gate_summary import hidden_workload_findings, outline_gate
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.findings import prepend_remedies
@@ -19,7 +20,14 @@ from guards.core.rollout.messages.notifications import Message, urgent_message
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.down_machines import check_budget_left
 from guards.core.rollout.rules.spare_workers import spare_worker_uids
-from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_duration
+from guards.core.rollout.tracking.attention import (
+    BLOCKED_CAUSE,
+    REMINDER_INTERVAL,
+    are_all_available,
+    held_duration,
+    is_halted,
+    is_lasting_second_cause,
+)
 from guards.core.verdict import Finding
 from guards.core.wording import with_causes
 from guards.shared.naming import WAIT_OVERDUE_AFTER
@@ -38,8 +46,11 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     if budget_violations and (down or poll.snapshot.is_full_read):
         yield _budget_alarm(poll, budget_violations, down)
 
-    if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER:
-        yield _stall_alarm(poll, budget_violations)
+    is_deliberate = is_halted(poll) and are_all_available(poll)
+    if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER and not is_deliberate:
+        has_own_alarm = bool(down or budget_violations) or any(find_stuck_deletions(poll))
+        is_news = not has_own_alarm and is_lasting_second_cause(poll, BLOCKED_CAUSE, poll.parameters.stuck_after)
+        yield _stall_alarm(poll, BLOCKED_CAUSE if is_news else "held", budget_violations)
 
 
 def _down_alarm(poll: Poll, machine: Machine) -> Message:
@@ -56,10 +67,10 @@ def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machi
     return urgent_message(poll, f"budget {last_failure_date}", *causes)
 
 
-def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
+def _stall_alarm(poll: Poll, topic: str, budget_violations: list[Finding]) -> Message:
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
     days_held = held_duration(poll) // REMINDER_INTERVAL
-    key = f"held {poll.run_state.held_since} {days_held}"
+    key = f"{topic} {poll.run_state.held_since} {days_held}"
     budget_problems = [*budget_violations, *check_budget_left(poll)]
     reasons = [*budget_problems, *hidden_workload_findings(poll)] if budget_problems else outline_gate(poll)
     remedies = [*suggest_remedies(poll, active=True), commands.explain_remedy(poll)]

@@ -8,19 +8,31 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.explain.certificates import find_held_rotation, rotation_finding
+from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
+from guards.core.findings import collect_remedies
 from guards.core.gate import commands as gate_commands
 from guards.core.hosts.advice import urgent_spare_host_findings
 from guards.core.poll import Poll
-from guards.core.rollout.messages.notifications import Message, urgent_message, with_pause_commands
+from guards.core.rollout.messages.notifications import (
+    Message,
+    NotificationEvent,
+    build_message,
+    urgent_message,
+    with_pause_commands,
+)
+from guards.core.rollout.rules.pause_checks import check_not_paused
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.rollout.tracking.attention import (
     REMINDER_INTERVAL,
+    are_all_available,
+    cause_of,
     endangers_certificates,
     held_duration,
     overdue_waits,
+    pages_separately,
 )
 from guards.core.rollout.tracking.machine_descriptions import summarize_unavailable
 from guards.core.rollout.tracking.stall import last_progress_if_stalled
@@ -36,18 +48,21 @@ def attention_messages(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[M
 
     The possible causes are too many workers down, an overdue wait such as for an approval, a storage setting that will
     hold a later pool, expiring certificates, a freed host, a pause, and a stall. A pause or stall is notified only
-    once, until the rollout makes progress again.
+    once, until the rollout makes progress again. A pause is not urgent while every machine is available.
     """
     last_progress = poll.run_state.last_progress_by_scope[scope]
     yield from _workers_violation_messages(poll)
     yield from _overdue_messages(poll)
+    yield from _stuck_deletion_messages(poll)
     yield from _certificate_messages(poll)
     for finding in (*upcoming_storage_failures(poll), *urgent_spare_host_findings(poll)):
         yield urgent_message(poll, f"{finding.rule} {finding.key}", finding)
 
     if poll.blocking_pauses:
-        text = f"Paused: {join_truncated(poll.blocking_pauses)}. No machine is replaced until it is resumed."
-        yield urgent_message(poll, f"paused {last_progress.description}", lead=text)
+        text = f"Paused: {join_truncated(poll.blocking_pauses)}. No machine is replaced until it is resumed"
+        event = NotificationEvent.HELD if are_all_available(poll) else NotificationEvent.WAITING
+        pause = Finding(rule="", text=text, remedies=collect_remedies(check_not_paused(poll)))
+        yield build_message(poll.parameters, poll.now, event, pause, key=f"paused {last_progress.description}")
     elif stalled := last_progress_if_stalled(poll, scope):
         yield _stall_message(poll, verdict, last_event=stalled.description)
 
@@ -65,8 +80,9 @@ def _overdue_messages(poll: Poll) -> Iterator[Message]:
     since = poll.run_state.held_since
     days = held_duration(poll) // REMINDER_INTERVAL
     for wait in overdue_waits(poll):
-        # Each urgent wait gets its own reminder, and all other waits share one.
         topic = wait.key if wait.urgent else "held"
+        if pages_separately(poll, wait):
+            topic = cause_of(wait)
         key = f"{topic} {since} {days}"
         # Notify again if the rollout is still stuck after a machine has come or gone.
         if wait.rule == "deadlock":
@@ -75,6 +91,14 @@ def _overdue_messages(poll: Poll) -> Iterator[Message]:
         remedies = remedies_for_wait(poll, wait) or (explain,)
         cause = replace(wait, remedies=remedies).finding
         yield urgent_message(poll, key, cause, lead=describe_held_since(poll))
+
+
+def _stuck_deletion_messages(poll: Poll) -> Iterator[Message]:
+    """Yield a daily alert for each deletion that does not end while the run waits. Any other run reports a stall."""
+    if poll.run_state.waiting_since:
+        days = held_duration(poll) // REMINDER_INTERVAL
+        for finding in find_stuck_deletions(poll):
+            yield urgent_message(poll, f"deleting {finding.machine} {days}", finding)
 
 
 def _certificate_messages(poll: Poll) -> Iterator[Message]:

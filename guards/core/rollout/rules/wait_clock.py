@@ -15,7 +15,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.rules.deadlock import deadlock_waits
 from guards.core.rollout.rules.step_end import end_of_step_waits
 from guards.core.rollout.rules.waiting import maintenance_waits, sole_pending_waits
-from guards.core.rollout.tracking.alert_timer import compute_held_since, estimate_stable_at
+from guards.core.rollout.tracking.alert_timer import compute_cause_since, compute_held_since, estimate_stable_at
 from guards.core.verdict import Wait
 from guards.parameters import SCOPES, Scope
 
@@ -39,6 +39,7 @@ def with_waits(poll: Poll, step: Scope) -> Poll:
     # The estimate is stored first, because `compute_held_since` compares the waits with it.
     poll = poll.with_run_state(checks_stable_at=estimate_stable_at(poll, waits, moving=moving))
     poll = poll.with_run_state(waits=waits, held_since=compute_held_since(poll, waits, moving=moving))
+    poll = poll.with_run_state(cause_since=compute_cause_since(poll))
     return _pause_timeouts(poll) if is_waiting else _restart_paused_timeouts(poll)
 
 

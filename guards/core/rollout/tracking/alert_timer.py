@@ -11,6 +11,7 @@ from guards.core.explain.manual_repairs import find_blocked_repairs
 from guards.core.gate.conditions.checks import is_check_wait, is_failing_check
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import (
+    cause_of,
     may_need_operator,
 )
 from guards.core.rollout.tracking.restarted_timers import (
@@ -38,6 +39,12 @@ def compute_held_since(poll: Poll, waits: Iterable[Wait], *, moving: bool) -> da
     if moving or _are_only_planned_delays(waits):
         return None
     return since
+
+
+def compute_cause_since(poll: Poll) -> dict[str, datetime]:
+    """Return since when each of the run's current waits that may need an operator has lasted."""
+    causes = [cause_of(wait) for wait in poll.run_state.waits if may_need_operator(wait) and not wait.urgent]
+    return {cause: poll.run_state.cause_since.get(cause, poll.snapshot.server_time) for cause in causes}
 
 
 def estimate_stable_at(poll: Poll, waits: Collection[Wait], *, moving: bool) -> datetime | None:

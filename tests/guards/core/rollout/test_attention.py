@@ -1,17 +1,20 @@
 """A wait that may never end by itself pages after 55 minutes, and then daily (docs/design/decisions.md)."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
 
 from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Ready
-from guards.core.observations import WorkflowState
+from guards.core.observations import Progress, WorkflowState
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.alert_timer import compute_held_since, estimate_stable_at
+from guards.core.rollout.messages.needs_attention import attention_messages
+from guards.core.rollout.tracking.alert_timer import compute_cause_since, compute_held_since, estimate_stable_at
 from guards.core.rollout.tracking.attention import held_duration, overdue_waits, time_to_next_reminder
 from guards.core.rollout.tracking.restarted_timers import restarted_waits
-from guards.core.verdict import Wait
+from guards.core.verdict import Verdict, Wait
+from guards.parameters import Scope
 from tests.support.core.builders import NOON, after, old, starting
 from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking
 from tests.support.hooks.polls import in_round
@@ -133,6 +136,41 @@ def test_blocked_run_alerts_the_operator_after_55_minutes_but_immediately_for_an
     minutes: int | None, waits: list[Wait], expected: list[Wait]
 ) -> None:
     assert overdue_waits(held(minutes, *waits)) == expected
+
+
+UNREAD = Wait("check", "", key="linstor", is_failed_read=True)
+
+
+def pages(held_minutes: int, cause_minutes: int, *waits: Wait, **parameters: object) -> set[str]:
+    """Return the IDs of the pages of a run whose first wait has lasted for `cause_minutes`."""
+    poll = held(held_minutes, *waits)
+    causes = dict.fromkeys(compute_cause_since(poll), poll.run_state.held_since)
+    causes[next(iter(causes))] = ago(60 * cause_minutes)
+    progress = {Scope.WORKERS: Progress(NOON, "")}
+    poll = replace(poll, parameters=poll.parameters.model_copy(update=parameters))
+    poll = poll.with_run_state(cause_since=causes, last_progress_by_scope=progress)
+    return {message.id for message in attention_messages(poll, Verdict(None, ""), Scope.WORKERS)}
+
+
+@pytest.mark.parametrize("stuck_minutes", [30, 120])
+def test_failed_read_pages_once_it_has_lasted_for_stuck_after(stuck_minutes: int) -> None:
+    stuck_after = timedelta(minutes=stuck_minutes)
+    assert not pages(600, stuck_minutes - 1, UNREAD, SOAK, stuck_after=stuck_after)
+    assert len(pages(stuck_minutes, stuck_minutes, UNREAD, SOAK, stuck_after=stuck_after)) == 1
+
+
+@pytest.mark.parametrize("first", [APPROVAL, URGENT])
+def test_cause_that_arises_after_the_first_page_gets_its_own_once_it_has_lasted(first: Wait) -> None:
+    reminder = pages(600, 600, FAILING, first)
+    assert len(reminder) == 1
+    assert pages(600, 54, FAILING, first) == reminder
+    assert len(pages(600, 55, FAILING, replace(FAILING, key="another removal"), first) - reminder) == 1
+
+
+def test_cause_keeps_its_time_only_while_it_lasts() -> None:
+    (cause,) = compute_cause_since(held(10, FAILING, SOAK))
+    polls = (held(10, wait).with_run_state(cause_since={cause: EARLIER}) for wait in (FAILING, STABILIZING))
+    assert [compute_cause_since(poll) for poll in polls] == [{cause: EARLIER}, {}]
 
 
 @pytest.mark.parametrize(("minutes", "left"), [(None, None), (10, 45), (55, 1385), (1440, 1440), (1500, 1380)])
