@@ -9,7 +9,7 @@ from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
 from workflows.exporter.no_effect import ineffective_setting_notes
 from workflows.exporter.overlay import OVERLAY_ROOT
-from workflows.exporter.storage_notes import storage_conflict_warnings
+from workflows.exporter.storage_notes import ignored_storage_warnings, storage_conflict_warnings
 from workflows.exporter.volume_notes import external_volume_warnings
 from workflows.exporter.worker_notes import exemption_typo_notes, unknown_worker_notes, worker_order_notes
 from workflows.manifests.admission import crd, deletion, namespaces, protection
@@ -44,6 +44,7 @@ def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Ite
     yield from exemption_typo_notes(site)
     yield from ineffective_setting_notes(site)
     yield from storage_conflict_warnings(site)
+    yield from ignored_storage_warnings(site)
     yield from external_volume_warnings(site)
 
 

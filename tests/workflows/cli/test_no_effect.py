@@ -121,3 +121,30 @@ def test_export_warns_once_if_remediation_may_delete_data(warnings, enabled, par
     )
     assert text.count("remediate: reboot") == count
     assert "storage-setup" not in text
+
+
+LONGHORN = {"kind": "longhorn", "disks": "wiped"}
+WATCHED = {"name": "edge", "infrastructure": [METAL], "enforce": False}
+ENFORCED = {"name": "core", "infrastructure": [METAL]}
+DISPOSABLE = {"driver": "driver.longhorn.io", "data": "disposable"}
+
+
+@pytest.mark.parametrize(
+    ("top", "clusters", "expected"),
+    [
+        (LONGHORN, [ENFORCED, WATCHED], "default/edge, the top-level storage has no effect"),
+        (LONGHORN, [ENFORCED | {"storage": []}], "the empty storage has no effect"),
+        (LONGHORN, [ENFORCED | {"storage": [LONGHORN | {"grace": "1h"}]}], "entry for longhorn has no effect"),
+        (LONGHORN | {"grace": "1h"}, [ENFORCED | {"storage": [LONGHORN]}], "grace: 1h of the top-level"),
+        (LONGHORN, [ENFORCED | {"volumes": [DISPOSABLE]}], "volumes for driver.longhorn.io has no effect"),
+    ],
+    ids=["watch mode", "empty list", "replaced everywhere", "lost grace", "line of volumes"],
+)
+def test_export_reports_an_ignored_line_about_storage(warnings, top, clusters, expected):
+    keys = {"enforce": True, "preconditions": {"allVolumes": True}}
+    assert expected in warnings("export", storage=[top], clusters=clusters, **keys)
+
+
+def test_export_accepts_a_storage_entry_that_only_some_clusters_replace(warnings):
+    slow = ENFORCED | {"name": "slow", "storage": [LONGHORN | {"grace": "1h"}]}
+    assert "no effect" not in warnings("export", enforce=True, storage=[LONGHORN], clusters=[ENFORCED, slow])
