@@ -74,7 +74,7 @@ class LinstorCheck:
     secret: str
     """The name of the Secret with the workload cluster's kubeconfig."""
     may_be_missing: str = ""
-    """The volumes of which LINSTOR need not report any replica, as patterns with commas between them."""
+    """The volumes of which LINSTOR need not report any replica with a disk, as patterns with commas between them."""
 
 
 MISSING_VOLUME_PREFIX = "storage-setup/linstor/missing/"

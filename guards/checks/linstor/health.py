@@ -5,20 +5,27 @@ from itertools import combinations
 
 from guards.checks.linstor.state import LinstorState, Node, Volume
 from guards.checks.outcome import MAX_NAMED_FAILURES, CheckOutcome, CheckState
+from guards.shared.check_specs import MISSING_VOLUME_PREFIX
 
 
 def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
     """Return a passing outcome if no volume and no storage node has a problem.
 
-    `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if it has no replica at
-    all.
+    `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if none of its replicas
+    has a disk.
     """
     patterns = may_be_missing.split(",")
     volumes = []
     for volume in state.volumes:
-        is_ignored = not volume.replicas and any(fnmatchcase(volume.name, pattern) for pattern in patterns)
+        is_ignored = not volume.diskful_replicas and any(fnmatchcase(volume.name, pattern) for pattern in patterns)
         if not is_ignored:
             volumes.append(volume)
+
+    # Waiting cannot end this problem, and the waiver that let the last replica go also hides the hold with the advice.
+    if lost := next((volume for volume in volumes if not volume.diskful_replicas), None):
+        waiver = f"{MISSING_VOLUME_PREFIX}{lost.name}"
+        advice = f"if it is lost, delete its claim and its PersistentVolume, or add {waiver} to preconditions.waive"
+        return CheckOutcome(CheckState.FAILING, f"{describe_shortage(lost)}; {advice}")
 
     problems = [problem for problem in map(describe_volume_fault, volumes) if problem]
     problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]

@@ -71,14 +71,26 @@ def inspect_replicas_remedy(state: LinstorState, volume: Volume) -> Remedy:
 
 
 def replica_count_remedy(state: LinstorState, volume: Volume, count: int) -> Remedy:
-    """Return the remedy that gives every volume of this volume's resource group `count` replicas."""
+    """Return the remedy that gives every volume of this volume's resource group `count` replicas.
+
+    The CSI driver resets the group to its StorageClass whenever it creates a volume, and balancing then deletes the
+    added replicas. So the class, whose parameters are immutable, must change first. That alone leaves the old group.
+    """
     first_steps = []
-    if state.is_from_metrics:
-        # The metrics omit the group's count, so a run takes it from the StorageClass, whose parameters are immutable.
-        first_steps.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
+    if volume.claim_name:  # a resource that was made by hand has no class
+        classes = f"the StorageClass of {volume}, and any other of its resource group"
+        first_steps.append(Step(f"recreate {classes}, with placementCount {count} and no nodeList or clientList"))
     modify_command = state.cli_command(f"resource-group modify {volume.resource_group_name} --place-count {count}")
     advice = f"give the volumes of resource group {volume.resource_group_name} {count} replicas"
     return safe_remedy(advice, modify_command, *first_steps)
+
+
+def move_data_remedy(volume: Volume) -> Remedy:
+    """Return the remedy for a volume without DRBD. It holds its Node for as long as LINSTOR has it."""
+    return safe_remedy(
+        f"move the data of {volume} to a class with DRBD and several replicas, and delete the old volume, "
+        "also in LINSTOR if its class retains it"
+    )
 
 
 def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold | None:
@@ -87,14 +99,15 @@ def _find_replica_hold(state: LinstorState, volume: Volume, replica: Replica) ->
     # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
     if volume.deleted_by_evacuation and node.satellite and node.satellite.deletion_policy == "Evacuate":
         text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
-        fix = safe_remedy(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
+        # The annotation outranks the group's property, which the CSI driver would copy from the class again.
+        fix = safe_remedy(f"annotate the PersistentVolume of {volume} with {EVACUATION_ACTION}=AffinityOverride")
         return NodeHold(node.name, volume.name, text, remedies=(fix,))
 
     if not replica.has_disk or _has_another_copy(volume, replica):
         return None
     if not volume.uses_drbd:
-        fix = safe_remedy(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
-        return NodeHold(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
+        text = f"{volume} does not use DRBD, so it has no other copy"
+        return NodeHold(node.name, volume.name, text, remedies=(move_data_remedy(volume),))
 
     text = f"{volume} has no up-to-date, connected copy on another Node"
     may_have_several_replicas = (
@@ -113,7 +126,7 @@ def _hold_all_storage_nodes(state: LinstorState, volume: Volume) -> Iterator[Nod
     LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
     """
     text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
-    fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
+    fix = Remedy(f"if {volume} is lost or unused, delete its claim and its PersistentVolume")
     waivers = f"last-copy/{volume.name} and {MISSING_VOLUME_PREFIX}{volume.name}"
     waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
 

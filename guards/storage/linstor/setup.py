@@ -24,13 +24,15 @@ from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.shared.storage import Disks
 from guards.storage.copies import NodeHold
-from guards.storage.linstor.holds import inspect_replicas_remedy, replica_count_remedy
+from guards.storage.linstor.holds import inspect_replicas_remedy, move_data_remedy, replica_count_remedy
 
 EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
 """The annotation by which Piraeus keeps a Machine until its Node is empty."""
 SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
 _SATELLITE_CONFIG = "the LinstorSatelliteConfiguration"
+_POLICY_FOR = {Disks.WIPED: "Delete", Disks.KEPT: "Retain"}
+"""The deletion policy that works without an evacuation."""
 
 _PoolKey = tuple[str, str]
 """The name of a node, and the name of a storage pool on it."""
@@ -49,7 +51,7 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
             elif _deletion_policy(replica.node) == "Delete":
                 yield from _check_rebuild(state, volume, replica)
             elif _deletion_policy(replica.node) == "Evacuate":
-                yield from _check_evacuation(state, volume, replica, reserved_kib_by_source[replica.node.name])
+                yield from _check_evacuation(state, volume, replica, reserved_kib_by_source[replica.node.name], disks)
 
 
 def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
@@ -85,7 +87,7 @@ def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
     if _deletion_policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
         yield _talos_control_plane_hold(node, disks)
         if not node.is_live:
-            yield _offline_evacuation_hold(node)
+            yield _offline_evacuation_hold(node, disks)
 
     if not node.pools:  # it has nothing to rebuild
         return
@@ -99,9 +101,11 @@ def _check_node(node: Node, disks: Disks) -> Iterator[NodeHold]:
         yield from _check_new_registration(node, node.satellite, disks)
 
 
-def _offline_evacuation_hold(node: Node) -> NodeHold:
+def _offline_evacuation_hold(node: Node, disks: Disks) -> NodeHold:
     text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
-    fix = safe_remedy(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_SATELLITE_CONFIG}")
+    fix = safe_remedy(
+        f"bring {node.name} back, or set deletionPolicy: {_POLICY_FOR[disks]} for it in {_SATELLITE_CONFIG}"
+    )
     return _setup_hold(node, "linstor/offline-evacuation", text, fix)
 
 
@@ -115,8 +119,7 @@ def _talos_control_plane_hold(node: Node, disks: Disks) -> NodeHold:
         f"the Talos provider deletes Node {node.name} before Piraeus can evacuate it, so the deletion would never end, "
         "and etcd would stay one member short"
     )
-    policy = "Delete" if disks is Disks.WIPED else "Retain"
-    fix = safe_remedy(f"set deletionPolicy: {policy} for the control-plane Nodes in {_SATELLITE_CONFIG}")
+    fix = safe_remedy(f"set deletionPolicy: {_POLICY_FOR[disks]} for the control-plane Nodes in {_SATELLITE_CONFIG}")
     return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_deleted_early=True)
 
 
@@ -169,12 +172,11 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
 
 def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold:
     text = f"no StorageClass gives the placementCount of {volume}, so a run cannot tell when it is rebuilt"
-    fix = safe_remedy(
-        f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList"
-    )
     remedies = [inspect_replicas_remedy(state, volume)]
     if volume.claim_name:  # a resource that was made by hand has no class
-        remedies.append(fix)
+        # Manual placement has left the group's count at zero. A count below that of any volume would cost it a replica.
+        group = [other for other in state.volumes if other.resource_group_name == volume.resource_group_name]
+        remedies.append(replica_count_remedy(state, volume, max(2, *(len(other.diskful_replicas) for other in group))))
     return _setup_hold(replica.node, volume.name, text, *remedies)
 
 
@@ -207,13 +209,14 @@ def _check_rebuild(state: LinstorState, volume: Volume, replica: Replica) -> Ite
             f"{volume} has {replica_count} replicas, "
             f"but LINSTOR would rebuild only the {volume.desired_copies} of its group"
         )
-        fix = replica_count_remedy(state, volume, replica_count)
-        wait = safe_remedy(f"wait until balancing has trimmed {volume}")
-        yield _setup_hold(replica.node, volume.name, text, fix, wait)
+        remedies = [replica_count_remedy(state, volume, replica_count)]
+        if volume.desired_copies > 1:  # one replica would be a last copy
+            remedies.append(safe_remedy(f"wait until balancing has trimmed {volume}"))
+        yield _setup_hold(replica.node, volume.name, text, *remedies)
 
 
 def _check_evacuation(
-    state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[_PoolKey]
+    state: LinstorState, volume: Volume, replica: Replica, reserved_kib: Counter[_PoolKey], disks: Disks
 ) -> Iterator[NodeHold]:
     """Yield a hold if the policy `Evacuate` could not move this replica to another node.
 
@@ -224,8 +227,7 @@ def _check_evacuation(
     never_ends = f"so the deletion of {replica.node.name} would never end"
     if not volume.uses_drbd:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
-        move_data = safe_remedy(f"move the data of {volume}, and delete its claim")
-        yield _setup_hold(replica.node, volume.name, text, move_data)
+        yield _setup_hold(replica.node, volume.name, text, move_data_remedy(volume))
         return
 
     other_copies = [copy for copy in volume.complete_replicas if copy is not replica]
@@ -239,7 +241,7 @@ def _check_evacuation(
     else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
         add_node = safe_remedy(f"add a Node with room for {volume}")
-        change_policy = safe_remedy(f"set deletionPolicy: Delete in {_SATELLITE_CONFIG}")
+        change_policy = safe_remedy(f"set deletionPolicy: {_POLICY_FOR[disks]} in {_SATELLITE_CONFIG}")
         yield _setup_hold(replica.node, volume.name, text, add_node, change_policy)
 
 

@@ -167,6 +167,20 @@ class Linstor:
             if enabled and volume.drbd and self._has_source(volume) and len(volume.disks) < (volume.place_count or 2):
                 self._place(volume)
 
+    def trim(self) -> None:
+        """Delete the replicas that exceed a group's count, which is the other half of balancing."""
+        for volume in self.volumes.values():
+            if volume.place_count and all(replica.has_data for replica in volume.disks.values()):
+                for node in list(volume.disks)[volume.place_count :]:
+                    del volume.replicas[node]
+
+    def provision(self) -> None:
+        """The CSI driver creates a volume of each class, and thereby resets the group's count to that of the class."""
+        for volume in self.volumes.values():
+            if volume.has_class and volume.parameters is not None:
+                is_manual = "nodeList" in volume.parameters
+                volume.place_count = 0 if is_manual else int(volume.parameters.get("placementCount", 1))
+
     def evacuate(self, name: str) -> bool:
         """Start or continue an evacuation, and return whether the node is empty. It needs a `sync` in between."""
         self.nodes[name].flags = ["EVACUATE"]
