@@ -44,7 +44,7 @@ freed-host:
   means: A removed machine has freed a [host without a BMC](hosts.md), which Sidero wipes only after a reboot. The run has rebooted the
     host, [withholds the reboot](hosts.md#a-withheld-reboot) to protect data, or needs your help with the reboot or the wipe.
   do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists
-    elsewhere.** Do not reset a host while it is being wiped.
+    elsewhere, and that etcd has its quorum without a control-plane host.** Do not reset a host while it is being wiped.
     The waivers are `last-copy/MACHINE` for another deleted Machine, `last-copy/NAMESPACE/NAME` for data without another copy, and
     `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:

@@ -11,7 +11,7 @@ from guards.core.freed import FreedHost, HostStage
 from guards.core.replacements import Replacement
 from guards.core.rounds import Preparation
 from guards.core.verdict import Result
-from guards.parameters import Parameters
+from guards.parameters import Parameters, Scope
 from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.remedies import Remedy
 from guards.shared.storage import storage_step_inputs
@@ -38,11 +38,12 @@ def describe_unfinished_steps(
 
 def _describe_pending_reboots(record: Replacement, hosts: Sequence[FreedHost]) -> list[str]:
     freed_hosts = [host for host in hosts if host.machine_name in (record.removed_machine_name, record.name)]
-    return [
-        f"{host} still needs a reboot (which erases its disks), unless it has a BMC"
-        for host in freed_hosts
-        if host.stage not in (HostStage.REBOOTED, HostStage.WIPING)
-    ]
+    steps = []
+    for host in freed_hosts:
+        if host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
+            condition = " once etcd has its quorum without it" if host.scope is Scope.CONTROL_PLANE else ""
+            steps.append(f"{host} still needs a reboot (which erases its disks){condition}, unless it has a BMC")
+    return steps
 
 
 def _describe_pending_hooks(record: Replacement, parameters: Parameters, storage_steps: Collection[str]) -> list[str]:

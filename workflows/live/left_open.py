@@ -23,6 +23,7 @@ from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
+from guards.parameters import Scope
 from guards.shared.remedies import Purpose, Remedy
 from guards.shared.text import split_clauses
 from workflows.live.insight import Insight, Level
@@ -43,7 +44,8 @@ def open_replacement_notice(
     message = describe_replacement(replacement)
     if host := _awaited_host(situation, replacement):
         reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
-        caution = "Before you reset that host yourself, check that its data exists elsewhere."
+        quorum = ", and that etcd has its quorum without it" if host.scope is Scope.CONTROL_PLANE else ""
+        caution = f"Before you reset that host yourself, check that its data exists elsewhere{quorum}."
         return Insight(
             level=Level.WARNING,
             rule="freed-host",

@@ -62,8 +62,8 @@ def abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> I
 
 def _etcd_removal_step(poll: Poll, machine: Machine, other_members: list[Machine]) -> Step:
     text = (
-        f"check that the other etcd members are healthy and do not list {machine.node_name or machine.name}, "
-        "and remove that member if they do"
+        "check that the other etcd members are healthy, have the quorum and do not list "
+        f"{machine.node_name or machine.name}, and remove that member if they do"
     )
     if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
         return Step(text, commands.talosctl(other_members, "etcd members"))

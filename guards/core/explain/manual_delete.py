@@ -28,7 +28,7 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
         return safe_remedy(f"{reason}, so do not delete it: etcd's data would go with it")
 
     health = "that all other members are healthy and have one leader"
-    majority = "check that they are a majority of the members"
+    majority = "check that they are a majority of the members, so that etcd keeps its quorum"
     if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
         etcd = commands.talosctl(joined, "etcd")
         checks = (Step(f"{condition}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))

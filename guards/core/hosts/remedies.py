@@ -71,9 +71,10 @@ def _manual_reboot_remedy(poll: Poll, host: FreedHost, *earlier_steps: Step) -> 
     if not is_safe_to_wipe(poll, host):
         loss = Risk.DATA
         conditions.append(f"the data of {host.machine_name} exists elsewhere")
-    if host.scope is Scope.CONTROL_PLANE and host.reboot_blocked_reason:
-        loss = Risk.QUORUM
+    if host.scope is Scope.CONTROL_PLANE:  # it still votes if its member could not leave, and a peer can fail later
         conditions.append("etcd has its quorum without it")
+        if host.reboot_blocked_reason or loss is Risk.DATA:
+            loss = Risk.QUORUM
     if host.is_under_maintenance:  # its Machine was marked for maintenance
         conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:

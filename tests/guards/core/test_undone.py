@@ -9,6 +9,7 @@ from guards.core.replacements import Departure
 from guards.core.undone import describe_unfinished_steps, with_unfinished_steps
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
+from guards.parameters import Scope
 from guards.shared.remedies import safe_remedy
 from tests.support.core.builders import parameters
 from tests.support.gate.builders import opened, vacant
@@ -28,6 +29,12 @@ def test_only_a_replacement_that_has_begun_is_unfinished() -> None:
 def test_freed_host_is_named_until_it_is_rebooted(stage) -> None:
     steps = describe_unfinished_steps(parameters(), [vacant("w-0")], [host(stage)])
     assert says(steps, "Server s-0") is (stage not in (HostStage.REBOOTED, HostStage.WIPING))
+
+
+@pytest.mark.parametrize("scope", [Scope.CONTROL_PLANE, Scope.WORKERS])
+def test_reboot_of_a_control_plane_host_names_the_quorum(scope) -> None:
+    steps = describe_unfinished_steps(parameters(), [vacant("w-0")], [host(scope=scope)])
+    assert says(steps, "quorum") is (scope is Scope.CONTROL_PLANE)
 
 
 def test_pending_hooks_and_storage_steps_are_named() -> None:

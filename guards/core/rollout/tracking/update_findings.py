@@ -9,7 +9,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, inspection_remedy
+from guards.shared.remedies import Remedy, Risk, inspection_remedy
 from guards.shared.resources import MACHINES
 
 
@@ -56,6 +56,7 @@ def _settling_finding(machine: Machine) -> Finding:
 def _missing_node_finding(machine: Machine, poll: Poll) -> Finding:
     delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
     risk = commands.removal_risk(machine)
-    remedy = Remedy(f"if {machine.name} does not start, delete it", delete, risk)
+    quorum = " and etcd has its quorum without it" if risk is Risk.QUORUM else ""
+    remedy = Remedy(f"if {machine.name} does not start{quorum}, delete it", delete, risk)
     text = "has no Node, so Cluster API neither updates nor removes it"
     return Finding("in-place", text, subject=f"Machine {machine.name}", remedies=(remedy,))

@@ -114,7 +114,12 @@ def test_no_waiver_is_offered_if_no_run_would_then_reboot(facts) -> None:
 REBOOTS = {
     "checked": ({}, Risk.NOTHING, "reset or reboot"),
     "no permit": ({"left_with_permit": False}, Risk.DATA, "if the data of w-0 exists elsewhere, reset"),
-    "control plane": ({"scope": CP}, Risk.NOTHING, "reset or reboot"),
+    "control plane": ({"scope": CP}, Risk.NOTHING, "if etcd has its quorum"),
+    "member without a permit": (
+        {"scope": CP, "left_with_permit": False},
+        Risk.QUORUM,
+        "if the data of w-0 exists elsewhere and etcd has its quorum",
+    ),
     "withheld worker": ({"stage": REBOOTED, "reboot_blocked_reason": "no more"}, Risk.NOTHING, "reset or reboot"),
     "withheld member": ({"scope": CP, "reboot_blocked_reason": "etcd"}, Risk.QUORUM, "if etcd has its quorum"),
     "marked": ({"is_under_maintenance": True}, Risk.NOTHING, "if the work on the host is done"),
@@ -137,6 +142,7 @@ def test_reboot_by_hand_states_its_conditions_and_its_loss(changes, loss, beginn
 def test_returned_member_leaves_etcd_and_the_cluster_before_its_reboot() -> None:
     (remedy,) = advice.host_remedies(poll_with(host(RETURNED, scope=CP)))
     assert says(remedy.first, "boot from the network", "joined etcd", "Node node-w-0")
+    assert "quorum" in remedy.text
 
 
 def test_host_without_an_address_gets_no_command() -> None:
