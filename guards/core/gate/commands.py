@@ -128,7 +128,7 @@ def override_remedy(poll: Poll, machine: Machine, text: str) -> Remedy:
     if machine.maintenance_annotations:
         return end_maintenance_remedy(poll, machine)
     if machine.scope is Scope.CONTROL_PLANE:
-        text += f"; etcd must have its quorum without {machine.name}"
+        text += " (etcd must have its quorum without that machine)"
     return Remedy(text, override_gate(poll, machine), removal_risk(machine))
 
 
