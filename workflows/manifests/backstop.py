@@ -4,8 +4,8 @@ It compares each Cluster with the cluster's Lease, which says what the last run 
 execution of the CronWorkflow is called a *pass*. A pass can end with a *ping*: a request to an outside monitoring
 service, which raises an alarm if the pings stop.
 
-The CronWorkflow calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. It has no exit
-handler, because Argo exempts those from the deadline.
+The CronWorkflow calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. Its exit handler
+does nothing, because Argo exempts those from the deadline.
 """
 
 from collections.abc import Sequence
@@ -78,7 +78,7 @@ def exported_templates(site: Site) -> list[Manifest]:
     """Return the backstop's WorkflowTemplates, of which there is normally one.
 
     For a very large fleet, a single WorkflowTemplate exceeds the size limit of `kubectl apply`. It then keeps only
-    the entrypoint, which calls the steps in additional WorkflowTemplates through `templateRef`.
+    the exit handler and the entrypoint, which calls the steps in additional WorkflowTemplates through `templateRef`.
     """
     unsplit = workflow_template(site)
     if not describe_exceeded_limit(unsplit):
@@ -86,7 +86,7 @@ def exported_templates(site: Site) -> list[Manifest]:
 
     all_templates = unsplit["spec"]["templates"]
     (entrypoint,) = (template for template in all_templates if "steps" in template)
-    scripts = [template for template in all_templates if template is not entrypoint]
+    scripts = [template for template in all_templates if "script" in template]
     # `split_by_size` takes pairs of an item and the content to measure, which are the same here.
     script_batches = split_by_size([(script, script) for script in scripts], MAX_OBJECT_BYTES)
 
@@ -96,7 +96,8 @@ def exported_templates(site: Site) -> list[Manifest]:
         step_manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
         _redirect_calls(entrypoint, templates, owner=name)
 
-    entrypoint_spec = unsplit["spec"] | {"templates": [entrypoint]}
+    kept_templates = [template for template in all_templates if "script" not in template]
+    entrypoint_spec = unsplit["spec"] | {"templates": kept_templates}
     return [unsplit | {"spec": entrypoint_spec}, *step_manifests]
 
 

@@ -49,6 +49,7 @@ _COMMENTS = {
     "conclude": "Revokes the permits, and names the afterRollout hooks that are due.",
     "cut-short": "Runs `finish` if the entrypoint failed before its last step, for example after `argo stop`.",
     "report": "The exit handler, also after a failure or `argo stop`. Revokes the permits, notifies, sets the result.",
+    "no-exit-handler": "Does nothing. It keeps the Argo controller's default exit handler from running.",
     "trials": "Tries what `call` names, before a machine depends on it. Fails if `verdict` does.",
     "verdict": "Waits for the trials, and explains each one that fails or cannot start.",
     "try": "The trials, in parallel.",

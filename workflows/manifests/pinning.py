@@ -22,6 +22,9 @@ NO_POD_SELECTOR = {"matchLabels": {f"{KEY_PREFIX}pod-gc": "true"}}
 It disables Argo's pod garbage collection, because `podGC.strategy` has no value for "never".
 """
 
+NO_EXIT_HANDLER = "no-exit-handler"
+"""The name of an exit handler that ends at once, without a pod. An empty `onExit` would inherit the default."""
+
 
 def pin_workflow_defaults(template: Manifest, retention: timedelta) -> Manifest:
     """Return the WorkflowTemplate with explicit values for the fields that `workflowDefaults` could set.
@@ -37,8 +40,12 @@ def pin_workflow_defaults(template: Manifest, retention: timedelta) -> Manifest:
         "templates": [pin_step_defaults(step, spec["serviceAccountName"]) for step in spec["templates"]],
     }
 
+    # `onExit` takes precedence over `hooks.exit`, so it overrides a default in either field.
     if exit_hook := spec.get("hooks", {}).get("exit"):
-        explicit_fields["onExit"] = exit_hook["template"]  # takes precedence over hooks.exit
+        explicit_fields["onExit"] = exit_hook["template"]
+    else:
+        explicit_fields["onExit"] = NO_EXIT_HANDLER
+        explicit_fields["templates"].append({"name": NO_EXIT_HANDLER, "suspend": {"duration": "0s"}})
     if any(step.get("outputs", {}).get("artifacts") for step in spec["templates"]):
         explicit_fields["artifactGC"] = {"strategy": "Never"}
     return template | {"spec": spec | explicit_fields}

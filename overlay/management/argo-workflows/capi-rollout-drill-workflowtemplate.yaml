@@ -16,6 +16,7 @@ metadata:
   namespace: argo
 spec:
   entrypoint: all
+  onExit: no-exit-handler
   arguments:
     parameters:
     - name: clusterName
@@ -218,3 +219,6 @@ spec:
     daemon: false
     timeout: "8760h"
     activeDeadlineSeconds: "31536000"
+  # Does nothing. It keeps the Argo controller's default exit handler from running.
+  - name: no-exit-handler
+    suspend: {duration: "0s"}

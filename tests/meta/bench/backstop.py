@@ -55,7 +55,7 @@ def idle_pass(count: int, *, spread: bool) -> tuple[float, float, int]:
         clusters.append(cluster | {"parameters": {"workersTimeout": f"{60 + number}m"}})
     config = {"image": {"tag": "1"}, "enforce": True, "preconditions": {"references": True}, "soak": "10m"}
     site = Site.model_validate(config | {"backstop": "continue", "clusters": clusters})
-    (step,) = workflow_template(site)["spec"]["templates"]
+    step, _ = workflow_template(site)["spec"]["templates"]
     with closing(Namespaced(objects_of(site))) as server, TemporaryDirectory() as folder:
         inputs, config_file = Path(folder, "inputs.json"), kubeconfig(Path(folder, "config"), server.url)
         inputs.write_text(json.dumps(step["inputs"]["parameters"]).replace("{{workflow.namespace}}", "argo"))

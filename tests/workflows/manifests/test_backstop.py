@@ -91,7 +91,6 @@ def test_backstop_pod_spec_matches_rollout_step_pod(backstop: dict[str, Any], ri
 def test_backstop_workflows_have_deadline_and_ttl(backstop: dict[str, Any]) -> None:
     assert backstop["spec"]["activeDeadlineSeconds"] == 600
     assert set(backstop["spec"]["ttlStrategy"].values()) == {86_400}
-    assert not backstop["spec"].keys() & {"onExit", "hooks"}, "Argo exempts an exit handler from the deadline"
 
 
 def inputs_of(step: dict[str, Any]) -> dict[str, str]:
@@ -121,6 +120,7 @@ def test_fleet_pings_last_and_only_if_every_step_agrees(count: int, is_split: bo
     site = Site.model_validate(fleet(count, spread=True, width=63) | {"backstopPing": "ping"})
     first, *others = exported_templates(site)
     assert bool(others) is is_split
+    assert "suspend" in part(first, first["spec"]["onExit"])
     by_name = {manifest["metadata"]["name"]: manifest for manifest in others}
 
     def called(call: dict[str, Any]) -> dict[str, Any]:

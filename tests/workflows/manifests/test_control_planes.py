@@ -79,7 +79,7 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
 
 def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_does_not_use_talos() -> None:
     def told(site: Site) -> str | None:
-        (step,) = backstop.workflow_template(site)["spec"]["templates"]
+        step, _ = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
 
     assert told(site()) is None

@@ -72,6 +72,15 @@ def test_workflow_defaults_do_not_shorten_workflow_or_pod_retention(
     assert selected not in repr((steps, spec.get("podMetadata")))
 
 
+@pytest.mark.parametrize("build", [backstop.workflow_template, lambda site: template.build_drill_template(site, [])])
+def test_passes_and_drills_override_the_default_exit_handler_without_a_pod(
+    rich_site: Site, build: Callable[[Site], Spec]
+) -> None:
+    """Argo prefers `onExit` to `hooks.exit`. It exempts an exit handler from the deadline, so that must end at once."""
+    spec, steps = effective(build(rich_site))
+    assert steps[spec["onExit"]]["suspend"] == {"duration": "0s"}
+
+
 def test_report_artifact_is_not_garbage_collected_by_workflow_defaults(site: Site) -> None:
     spec, _ = effective(template.build(with_argo(site, artifacts=True)))
     assert spec["artifactGC"] == {"strategy": "Never"}
