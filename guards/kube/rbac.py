@@ -99,6 +99,9 @@ DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)
 HOOK_RULES = (_WRITE_TASK_RESULTS,)
 """The RBAC rules that a hook's pod needs."""
 
+STORAGE_STEP_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS)
+"""The RBAC rules of a storage step's pod, which ends once its Workflow has finished."""
+
 SUBMITTER_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
 """The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
 

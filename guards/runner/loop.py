@@ -32,6 +32,7 @@ from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.host_keeper import FreedHostTracker
 from guards.runner.host_rebooter import HostRebooter
 from guards.runner.notifier import Notifier
+from guards.runner.own_workflow import OwnWorkflowReader
 from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession, Session
 
@@ -59,6 +60,7 @@ def supervise(
         poll = phases.schedule_hooks_and_waits(poll)
         phases.log_machine_changes(poll)
         verdict = decide(poll, session.scope)
+        verdict = phases.end_if_workflow_has_finished(poll, verdict)
 
         verdict = phases.write_permits(poll, verdict)
         poll, verdict = phases.reboot_or_remediate(poll, verdict)
@@ -89,6 +91,7 @@ class _Phases:
         # Only a run in a Workflow and in enforce mode manages permits and hosts.
         self._gatekeeper: Gatekeeper | None = None
         self._host_tracker: FreedHostTracker | None = None
+        self._workflow_reader: OwnWorkflowReader | None = None
         if isinstance(session, LeaseSession) and session.parameters.enforce:
             cluster = poller.observer.cluster
             self._gatekeeper = Gatekeeper(cluster, poller.clock, poller.journal, session)
@@ -96,6 +99,9 @@ class _Phases:
                 cluster, poller.clock, poller.journal, session, poller.prober, poller.read_without_probes
             )
             self._host_tracker = FreedHostTracker(cluster, poller.clock, session, rebooter)
+            self._workflow_reader = self._gatekeeper.workflow_reader
+        elif isinstance(session, LeaseSession):
+            self._workflow_reader = OwnWorkflowReader(poller.observer.cluster, session)
 
     def update_state(self, run_state: RunState, snapshot: Snapshot) -> Poll:
         """Update the run state from the snapshot, the Lease and the run's Workflow."""
@@ -125,6 +131,11 @@ class _Phases:
 
     def log_machine_changes(self, poll: Poll) -> None:
         self._announcer.log_machine_changes(poll)
+
+    def end_if_workflow_has_finished(self, poll: Poll, verdict: Verdict) -> Verdict:
+        if self._workflow_reader is None:
+            return verdict
+        return self._workflow_reader.end_if_finished(poll, verdict)
 
     def write_permits(self, poll: Poll, verdict: Verdict) -> Verdict:
         """Grant, renew and revoke permits. No other phase grants one."""

@@ -15,6 +15,7 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.attempts import has_failed_permanently, wake_argo
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import find_supervisor_node
+from guards.kube.argo.run_status import finished_reason
 from guards.kube.argo.step_results import read_retried_step
 from guards.kube.errors import Malformed, NotFound, Unreachable
 from guards.kube.fields import get_str
@@ -135,7 +136,10 @@ def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | No
 
 def _check_on_step(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     """Return the final Argo phase of the supervising step, or "" if it is running or will be retried."""
-    nodes = read_workflow_nodes(cluster, parameters)
+    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    if finished_reason(workflow, parameters.workflow_uid):
+        return get_str(workflow, "status", "phase")  # its nodes may show the step as running forever
+    nodes = nodes_by_id(workflow)
     supervisor = find_supervisor_node(nodes, parameters.sequence, parameters.scope)
     if not supervisor:
         return ""

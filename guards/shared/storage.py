@@ -45,6 +45,8 @@ DEFAULT_NAMESPACES = {
 """The default namespace of each system."""
 ACCESS_ARGUMENT = "access"
 """The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
+WORKFLOW_ENV_VAR = "ROLLOUT_WORKFLOW"
+"""The environment variable with the Workflow of a storage step, as NAMESPACE/NAME/UID."""
 TRIAL_ARGUMENT = "trial"
 """The argument of `python -m guards.storage` that tries a hook phase with the read-only account."""
 

@@ -3,7 +3,8 @@
 import os
 import sys
 
-from guards.storage.pod import StepPod
+from guards.storage.pod import StepPod, build_sleep
 
 if __name__ == "__main__":
-    sys.exit(StepPod().main(" ".join(sys.argv[1:]), os.environ.get("ROLLOUT_VALUES", "")))
+    pod = StepPod(sleep=build_sleep(os.environ))
+    sys.exit(pod.main(" ".join(sys.argv[1:]), os.environ.get("ROLLOUT_VALUES", "")))

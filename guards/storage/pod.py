@@ -19,13 +19,21 @@ from pydantic import TypeAdapter
 
 from guards.checks.credentials import mounted_secret_reader
 from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock, monotonic_seconds
+from guards.kube.api.connect import connect
+from guards.kube.api.transport import Limits
+from guards.kube.argo.run_status import FINISH_CHECK_INTERVAL, finished_reason
+from guards.kube.errors import KubeError, NotConfigured
+from guards.kube.lease.holder import HolderIdentity
+from guards.kube.ports import ManagementCluster
 from guards.output.journal import OUTPUTS_FOLDER, TERMINATION_LOG
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
 from guards.shared.remedies import in_workload_cluster
-from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, StorageEntry, parse_storage
+from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR, StorageEntry, parse_storage
 from guards.shared.text import printable
 from guards.storage.accounts import WorkloadClientFactory
 from guards.storage.step_runner import StepRunner
@@ -35,6 +43,8 @@ from guards.storage.trial import run_storage_trial
 MAX_MESSAGE_LENGTH = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""
 MAX_LOG_LINE_LENGTH = 8_000
+_WORKFLOW_READ_LIMITS = Limits(connect_seconds=2, read_seconds=3, total_seconds=3, max_attempts=1)
+"""A management cluster that does not respond must not let a step's evidence grow old."""
 
 
 def _parse_phase(verb: str) -> Phase:
@@ -46,6 +56,41 @@ def _parse_phase(verb: str) -> Phase:
 
 def _sleep(seconds: float) -> None:
     threading.Event().wait(seconds)
+
+
+class WorkflowFinished(Exception):
+    """Ends a step at once. Unlike a refusal, it undoes nothing, because the next run may rely on the preparation."""
+
+
+@dataclass
+class WorkflowWatcher:
+    """Lets a waiting step notice that Argo has finished its Workflow without ending the pod."""
+
+    cluster: ManagementCluster
+    run: HolderIdentity
+    pause: Callable[[float], None] = _sleep
+    _seconds_to_check: float = 0
+
+    def sleep(self, seconds: float) -> None:
+        """Pause, and raise WorkflowFinished if the Workflow has finished. One that cannot be read counts as running."""
+        self.pause(seconds)
+        self._seconds_to_check -= seconds
+        if self._seconds_to_check > 0:
+            return
+        self._seconds_to_check = FINISH_CHECK_INTERVAL.total_seconds()
+        with suppress(KubeError):
+            workflow = self.cluster.get(WORKFLOW, self.run.namespace, self.run.workflow_name)
+            if reason := finished_reason(workflow, self.run.uid):
+                raise WorkflowFinished(reason)
+
+
+def build_sleep(environ: Mapping[str, str]) -> Callable[[float], None]:
+    """Return the function with which a step waits. It also watches the Workflow, if the template names one."""
+    run = HolderIdentity.parse(environ.get(WORKFLOW_ENV_VAR, ""))
+    if run is not None:
+        with suppress(NotConfigured):
+            return WorkflowWatcher(Client(connect(environ=environ), _WORKFLOW_READ_LIMITS), run).sleep
+    return _sleep
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +119,9 @@ class StepPod:
         except Refused as refusal:
             self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL_ARGUMENT))
             return Exit.REFUSED
+        except WorkflowFinished as ending:
+            self._report_failure(str(ending))
+            return Exit.BUG
         except Exception as error:
             self._report_failure(f"internal error: {error!r}")
             raise

@@ -12,6 +12,8 @@ REMEDIATOR_ACCOUNT = "capi-rollout-remediator"
 
 It is generated only if remediation is enabled.
 """
+STORAGE_ACCOUNT = "capi-rollout-storage-step"
+"""The ServiceAccount of storage steps. Unlike that of hooks, it may read Workflows."""
 DRILL_ACCOUNT = "capi-rollout-drill"
 """The ServiceAccount of a drill's own steps. It may only read."""
 SENSOR_ACCOUNT = "capi-rollout-sensor"

@@ -34,6 +34,7 @@ from guards.kube.rbac import (
     POD_EVENT_RULES,
     RUN_RULES,
     SENSOR_RULES,
+    STORAGE_STEP_RULES,
     SUBMITTER_RULES,
     RbacRule,
     backstop_rbac_rules,
@@ -41,6 +42,7 @@ from guards.kube.rbac import (
     rbac_rules_for,
     select_read_only_rules,
 )
+from guards.shared.hooks import Phase
 from guards.shared.naming import (
     GUARDS_ACCOUNT,
     SUBMITTER_ACCOUNT,
@@ -57,6 +59,7 @@ from workflows.manifests.metadata import (
     REMEDIATOR_ACCOUNT,
     RUNNER_ACCOUNT,
     SENSOR_ACCOUNT,
+    STORAGE_ACCOUNT,
     Manifest,
     build_manifest,
     build_metadata,
@@ -64,6 +67,7 @@ from workflows.manifests.metadata import (
 from workflows.manifests.sizes import assign_batch_names, split_by_count
 from workflows.site import Cluster, Site
 from workflows.site.hooks import HOOK_ACCOUNT
+from workflows.site.storage_hooks import StorageHook
 
 RUN_ROLE = "capi-rollout-run"
 """The Role with the permissions that every step needs in the runs' namespace."""
@@ -138,6 +142,8 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     if site.has_hooks:
         hook_accounts = (HOOK_ACCOUNT, *user_service_account_names(site))
         yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, service_account_names=hook_accounts)
+    if any(isinstance(hook, StorageHook) for phase in Phase for hook in site.hooks_in(phase)):
+        yield BoundRole(STORAGE_ACCOUNT, site.argo.namespace, STORAGE_STEP_RULES, (STORAGE_ACCOUNT,))
 
     reader_accounts = (*step_accounts, DRILL_ACCOUNT)
     for namespace, rules in checks.rbac_rules_by_namespace(site).items():

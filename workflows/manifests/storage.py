@@ -10,10 +10,10 @@ from guards.exits import Exit
 from guards.shared import refusal
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.hooks import Phase
-from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT
+from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from workflows.manifests.hook_source import VALUES_ENV_VAR
-from workflows.manifests.metadata import Manifest
+from workflows.manifests.metadata import STORAGE_ACCOUNT, Manifest
 from workflows.manifests.steps import OUTPUTS_FOLDER
 from workflows.site import Site
 from workflows.site.storage_hooks import StorageHook
@@ -26,6 +26,7 @@ wait. Argo takes the exit code from the main container, so it does retry a refus
 """
 _CLUSTER_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 """The key of a cluster's kubeconfig in a Secret: NAMESPACE.CLUSTER."""
+_WORKFLOW = "{{workflow.namespace}}/{{workflow.name}}/{{workflow.uid}}"
 _READER_ONLY = {"reader": KUBECONFIGS_SECRET}
 _OUTPUT_BY_PHASE = {Phase.BEFORE_MACHINE: "result", Phase.AFTER_MACHINE: refusal.REFUSAL_OUTPUT}
 
@@ -45,7 +46,9 @@ def step_template(site: Site, phase: Phase, hook: StorageHook, values_input: str
         "inputs": _inputs_section(values_input),
         "container": _container(site, [phase.value], main_secrets, values_input),
         "volumes": _volumes(pod_secrets),
+        "serviceAccountName": STORAGE_ACCOUNT,
     }
+    manifest["container"]["env"].append({"name": WORKFLOW_ENV_VAR, "value": _WORKFLOW})
     if verifies_changer:
         access_check = _container(site, [ACCESS_ARGUMENT], reader_and_changer, values_input)
         manifest["initContainers"] = [{"name": ACCESS_ARGUMENT, **access_check}]

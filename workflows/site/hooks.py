@@ -22,7 +22,7 @@ HOOK_ACCOUNT = "capi-rollout-hook"
 """The default ServiceAccount of hooks. It may only write Argo's task results."""
 RESERVED_ACCOUNTS = frozenset(
     f"capi-rollout-{name}"
-    for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter")
+    for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter", "storage-step")
 )
 """The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
 MAX_HOOK_NAME_CHARS = 40

@@ -6,12 +6,18 @@ checks its own Workflow before it grants a permit or remediates a machine.
 
 from datetime import timedelta
 
+from guards.kube.argo.nodes import FAILED_PHASES
 from guards.kube.argo.step_results import read_steps
 from guards.kube.errors import Malformed
 from guards.kube.fields import get_annotation, get_bool, get_duration, get_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.naming import STOP_AFTER_MACHINE
+from guards.shared.text import printable
+
+FINISH_CHECK_INTERVAL = timedelta(minutes=1)
+"""How often a waiting pod reads its Workflow, which can be large, only to learn whether that has finished."""
+_MAX_MESSAGE_CHARS = 200
 
 
 def not_running_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:
@@ -36,6 +42,19 @@ def not_running_reason(workflow: Object, parameters: Parameters, step: str) -> s
     if step_phase not in ("Running", "Pending"):
         return f"{subject}: step {step} is {step_phase}, must be Running"
     return None
+
+
+def finished_reason(workflow: Object, uid: str) -> str:
+    """Return how the Workflow with this UID has failed, or "" if it has not.
+
+    Argo ends no pod when it fails a Workflow that is too large to store. It also starts no exit handler, and leaves
+    the nodes as they were. So a pod that waits must look for this, and end by itself.
+    """
+    phase = get_str(workflow, "status", "phase")
+    if get_str(workflow, "metadata", "uid") != uid or phase not in FAILED_PHASES:
+        return ""
+    message = printable(get_str(workflow, "status", "message"), _MAX_MESSAGE_CHARS)
+    return f"Argo has ended this Workflow as {phase}" + (f": {message}" if message else "")
 
 
 def not_rolling_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:

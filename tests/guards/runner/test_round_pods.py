@@ -70,6 +70,23 @@ class Pod:
         assert self.seconds < 600, "the pod never ends"
 
 
+class PodOfAFullWorkflow(Pod):
+    """Argo fails the Workflow after a minute, and leaves its nodes running."""
+
+    def get(self, kind, namespace, name):
+        found = super().get(kind, namespace, name)
+        if kind.name == "Workflow" and self.seconds >= 60:
+            return {"metadata": {"uid": "uid"}, "status": found["status"] | {"phase": "Error"}}
+        return found
+
+
+@pytest.mark.parametrize("stage", [None, Stage.REPLACE])
+def test_pod_ends_once_argo_has_failed_its_workflow(stage):
+    pod = PodOfAFullWorkflow(lease(numbered(2) if stage else numbered(1)), stage=stage)
+    assert pod.result.exit == Exit.REFUSED
+    assert 60 <= pod.seconds < 70
+
+
 def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_those_of_other_runs():
     new = numbered(3, Stage.PREPARE, optional_stages=(Stage.SOAK, Stage.CHECK), hook_calls={BEFORE: "e30="})
     untouched = numbered(2, Stage.PREPARE, abandoned_reason="w-3 goes first")

@@ -10,12 +10,14 @@ from unittest.mock import Mock
 import pytest
 
 from guards.exits import Exit
+from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden, Unreachable
+from guards.kube.lease.holder import HolderIdentity
 from guards.shared.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.refusal import Refusal, parse_refusal
 from guards.shared.remedies import Step as Instruction
 from guards.shared.remedies import safe_remedy
-from guards.shared.storage import ACCESS_ARGUMENT, encode_storage
+from guards.shared.storage import ACCESS_ARGUMENT, WORKFLOW_ENV_VAR, encode_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, step_runner, trial
@@ -261,3 +263,30 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
 
 def test_trial_without_nodes_has_no_result():
     assert trial.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(hook_inputs={}), print) == ""
+
+
+RUN = HolderIdentity("argo", "run", "uid")
+
+
+def workflow(phase: str, uid: str = "uid") -> dict:
+    return {"metadata": {"uid": uid}, "status": {"phase": phase}}
+
+
+@pytest.mark.thorough
+def test_waiting_step_ends_once_argo_has_failed_its_workflow(workload):
+    workload.system.record = Mock(side_effect=Refused("a placement group is degraded"))
+    management, pause = Mock(), Mock()
+    management.get.side_effect = [workflow("Running"), Forbidden("no"), workflow("Error", "other"), workflow("Error")]
+    code, message = workload.run("beforeMachine", pod.WorkflowWatcher(management, RUN, pause).sleep)
+    assert (code, "Error" in message) == (Exit.BUG, True)
+    assert sum(call.args[0] for call in pause.call_args_list) == 5 + 3 * 60
+
+
+def test_step_watches_the_workflow_that_its_template_names(monkeypatch):
+    monkeypatch.setattr(pod, "connect", Mock())
+    monkeypatch.setattr(pod, "Client", client := Mock())
+    client().get.return_value = workflow("Error")
+    pod.build_sleep({})(0)
+    with pytest.raises(pod.WorkflowFinished):
+        pod.build_sleep({WORKFLOW_ENV_VAR: str(RUN)})(0)
+    client().get.assert_called_once_with(WORKFLOW, "argo", "run")

@@ -1,5 +1,6 @@
 """A model of Argo Workflows: names, the mutex's queue, the TTL, and the ways in which a Workflow ends."""
 
+import copy
 import json
 
 from guards.kube.access import ARGO_GROUP, WORKFLOW, WORKFLOW_TEMPLATE_KIND
@@ -34,6 +35,8 @@ class Workflow(WatchedRun):
         self.ending = ""
         """What ended the run from outside, if anything did."""
         self.process = None
+        self.is_abandoned = False
+        """Whether Argo has stopped reconciling the Workflow, so that it starts no pod and writes no status."""
 
     def begin(self) -> None:
         self.started_at = self.cluster.seconds
@@ -48,6 +51,9 @@ class Workflow(WatchedRun):
         return self.step(verb) if verb == "report" else super()._retried(verb)
 
     def run_pod(self, verb, world):
+        if self.is_abandoned:
+            self.process.fate = Ended
+            raise Ended
         self._events = EventLog()
         world.journal._store_event = self._events.add
         return super().run_pod(verb, world)
@@ -60,6 +66,8 @@ class Workflow(WatchedRun):
         return result
 
     def publish(self, phase: str = "Running") -> None:
+        if self.is_abandoned:
+            return
         argo, now = self.cluster, f"{self.cluster.now():%FT%TZ}"
         status = self.record.body.setdefault("status", {"startedAt": now})
         status |= {"phase": phase, "nodes": _Nodes(self.nodes)}
@@ -93,6 +101,7 @@ class Workflow(WatchedRun):
     def delete(self) -> None:
         if self.finished_at is None:
             self._end("delete", "Failed", "", has_report=False)
+        self.hang()  # the Workflow owns its pods
         self.cluster.remove(self.record)
 
     def lose_pod(self, how: str = "deleted", *, has_report: bool = True) -> None:
@@ -103,11 +112,17 @@ class Workflow(WatchedRun):
         self._end("crash", "Failed", message, has_report=True)
 
     def overflow(self) -> None:
-        """Argo keeps the last status that fitted, in which the step still runs."""
-        self.hang()
+        """Fail the Workflow as Argo's `persistWorkflowSizeLimitErr` does, and let the pod live on.
+
+        The status is the last one that fitted, in which the step still runs. Argo never reconciles the Workflow again.
+        """
         self.ending = self.ending or "full"
-        self.record.body["status"]["message"] = "workflow is longer than maximum allowed size. compressed size 1049000"
+        status = self.record.body["status"]
+        last_stored = {"nodes": _Nodes(copy.deepcopy(self.nodes)), "synchronization": status.get("synchronization", {})}
         self.publish("Error")
+        status |= last_stored | {"message": "Request entity too large: limit is 3145728"}
+        self.cluster.touch(self.record)
+        self.is_abandoned = True
 
     def _end(self, ending: str, phase: str, message: str, *, has_report: bool) -> None:
         self.hang()
@@ -156,6 +171,13 @@ class Argo(Concurrent, Lab):
     @property
     def active(self) -> Workflow | None:
         return next((run for run in self.unfinished if run.started_at is not None), None)
+
+    def advance(self, seconds, wakes=None) -> None:
+        """Keep each pod's identity, because a pod that has outlived its Workflow runs beside those of the next."""
+        caller = self.process and self.caller
+        super().advance(seconds, wakes)
+        if self.process:
+            self.caller = caller
 
     def add_workflow(self, body: dict, creator: str) -> Workflow:
         record = stored.create(self, WORKFLOW, "v1alpha1", "argo", body)

@@ -126,6 +126,58 @@ def test_a_persons_limits_are_kept_but_not_the_acknowledgement(install):
     assert [run.arguments["stuckAfter"] for run in site.automatic_runs] == ["41m", "41m"]
 
 
+def test_pod_of_a_full_workflow_ends_by_itself_while_a_host_provisions(install):
+    site = install(controlPlaneTimeout="45m", pollInterval="30s")
+    site.plan("cp-4", provision=15 * 60)
+    site.push("cp", "w")
+    run = site.until_removed()
+    site.live(60)
+    run.overflow()
+    site.live(150)
+    assert run.process.has_ended
+    site.live(2 * 3600)
+    assert site.converged
+    assert len(site.automatic_runs) == 1
+
+
+def test_pod_of_a_failed_workflow_also_ends_in_watch_mode(install):
+    site = install(enforce="false", pollInterval="30s")
+    site.plan("cp-4", provision=15 * 60)
+    site.push("cp")
+    site.live(60)
+    run = site.active
+    run.overflow()
+    site.live(150)
+    assert run.process.has_ended
+
+
+def test_pod_of_a_full_workflow_revokes_its_unused_permit(install):
+    site = install()
+    site.stall("cp")
+    site.push("cp", "w")
+    site.live(until=lambda: site.unrevoked)
+    run = site.active
+    run.overflow()
+    site.live(until=lambda: run.process.has_ended)
+    assert (run.process.has_ended, site.unrevoked, site.removed) == (True, [], [])
+    site.machines(site.control_plane)[1].has_finished_boot = True
+    site.live()
+    assert site.converged
+
+
+def test_waiting_pod_of_a_full_workflow_ends_by_itself(install):
+    site = install(**APPROVAL)
+    site.push("cp", "w")
+    site.live(until=lambda: site.active and site.active.approval)
+    run = site.active
+    site.live(60)
+    run.overflow()
+    site.live(400)
+    assert run.process.has_ended
+    site.live()
+    assert site.active.approval
+
+
 def test_an_approval_is_not_inherited(install):
     site = install(**APPROVAL)
     site.push("cp", "w")

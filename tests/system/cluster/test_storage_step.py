@@ -19,7 +19,7 @@ from tests.system.cluster.gate.provision import _apply_namespace, _site
 from tests.system.cluster.management import Management
 from tests.system.cluster.storage_steps import Steps
 from workflows import Site
-from workflows.site.hooks import HOOK_ACCOUNT
+from workflows.manifests.metadata import STORAGE_ACCOUNT
 
 pytestmark = pytest.mark.cluster("pods")
 
@@ -39,7 +39,7 @@ def steps(management: Management, tmp_path: Path) -> Iterator[Steps]:
 
 def test_steps_report_a_missing_kubeconfig_their_record_and_a_refusal_to_the_run(steps: Steps) -> None:
     profile, changer = load_storage_profile(steps.entry), storage_secret_name(steps.entry.kind)
-    steps.account(HOOK_ACCOUNT, (AccessRule("argoproj.io", ("workflowtaskresults",), ("create", "patch")),))
+    steps.account(STORAGE_ACCOUNT, (AccessRule("argoproj.io", ("workflowtaskresults",), ("create", "patch")),))
     steps.store(KUBECONFIGS_SECRET, profile.read_access_rules)
     found, _ = steps.run(Phase.BEFORE_MACHINE)
     assert f"of Secret {changer} is missing; next: capi-rollout connect" in found.failure_message

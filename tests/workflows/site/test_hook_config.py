@@ -7,10 +7,12 @@ import pytest
 import yaml
 
 from guards.shared.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.storage import WORKFLOW_ENV_VAR
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import render_overlay
 from workflows.manifests import hooks, metadata, rbac
+from workflows.manifests.metadata import STORAGE_ACCOUNT
 from workflows.rehearse.site_blueprint import blueprint_from_site
 from workflows.site.clusters import Exempt
 from workflows.site.hooks import RESERVED_ACCOUNTS
@@ -104,7 +106,19 @@ def test_config_fails_to_load_if_hooks_are_set_outside_enforce_mode_or_share_a_n
 
 def test_service_accounts_that_hooks_may_not_use_are_exactly_those_of_the_orchestrator(rich_site: Site) -> None:
     rich_site = rich_site.model_copy(update={"service_accounts": ("submitter",)})
-    assert {account for *_, holders in rbac.list_bound_roles(rich_site) for account in holders} == RESERVED_ACCOUNTS
+    bound = {account for *_, holders in rbac.list_bound_roles(rich_site) for account in holders}
+    assert bound | {STORAGE_ACCOUNT} == RESERVED_ACCOUNTS
+
+
+@pytest.mark.thorough
+def test_storage_steps_may_read_the_workflow_that_their_pods_name(site: Site) -> None:
+    document = site.model_dump(by_alias=True) | {"enforce": True}
+    site = Site.model_validate(document | {"storage": [{"kind": "rook", "disks": "wiped"}]})
+    steps = [each for each in hooks.build_templates(site) if each["name"].startswith("hook-")]
+    assert {each["serviceAccountName"] for each in steps} == {STORAGE_ACCOUNT} <= RESERVED_ACCOUNTS
+    assert all(WORKFLOW_ENV_VAR in [each["name"] for each in step["container"]["env"]] for step in steps)
+    (role,) = (role for role in rbac.list_bound_roles(site) if STORAGE_ACCOUNT in role.service_account_names)
+    assert (("workflows",), ("get",)) in [(rule.resources, rule.verbs) for rule in role.rules]
 
 
 def test_service_accounts_of_hooks_get_access_to_workflowtaskresults_and_nothing_else(
