@@ -4,15 +4,17 @@ An operator can suspend or stop a Workflow while the step's pod keeps running, s
 """
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from guards.core.gate import commands
 from guards.core.poll import Poll
 from guards.core.rounds import RoundsStatus
 from guards.core.verdict import Finding, Verdict
+from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.kube.argo.endings import has_failed_for_size
 from guards.kube.argo.hook_pods import describe_unscheduled_hook, is_failed_hook
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
@@ -42,20 +44,17 @@ class OwnWorkflowReader:
     """Whether the last `with_workflow_state` failed, so that the Workflow may be suspended unnoticed."""
     has_step_ended: bool = False
     """Whether the last successful `with_workflow_state` found that Argo no longer runs this step."""
-    _finished_reason: str = ""
-    """How the Workflow had finished at the last read. Empty if it had not."""
+    _last_read: Object = field(default_factory=dict)
     _checked_at: datetime | None = None
 
     def end_if_finished(self, poll: Poll, verdict: Verdict) -> Verdict:
         """Return the verdict, changed to end the step if Argo has finished the Workflow without ending this pod."""
-        if verdict.exit is not None:
-            return verdict
         self._checked_at = self._checked_at or poll.now  # the step has read the Workflow when it began
-        if poll.now - self._checked_at >= FINISH_CHECK_INTERVAL:
+        if verdict.exit is None and poll.now - self._checked_at >= FINISH_CHECK_INTERVAL:
             self._checked_at = poll.now
             with suppress(KubeError):
                 self._fetch_workflow()
-        return end_with_workflow(poll, verdict, self._finished_reason) if self._finished_reason else verdict
+        return end_with_workflow(poll, verdict, self._last_read)
 
     def with_workflow_state(self, poll: Poll) -> Poll:
         """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
@@ -93,9 +92,8 @@ class OwnWorkflowReader:
 
     def _fetch_workflow(self) -> Object:
         parameters = self.session.parameters
-        workflow = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-        self._finished_reason = finished_reason(workflow, parameters.workflow_uid)
-        return workflow
+        self._last_read = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        return self._last_read
 
     def _read_rounds_status(self, workflow: Object, poll: Poll) -> RoundsStatus:
         """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
@@ -109,11 +107,17 @@ class OwnWorkflowReader:
         return replace(status, unscheduled_hook_message=unscheduled_hook)
 
 
-def end_with_workflow(poll: Poll, verdict: Verdict, reason: str) -> Verdict:
-    """End a step whose Workflow has finished, with the exit code for an unknown outcome.
+def end_with_workflow(poll: Poll, verdict: Verdict, workflow: Object) -> Verdict:
+    """Return the verdict, changed to end the step with the exit code for an unknown outcome if its Workflow has failed.
 
     No rule has failed, so the next run needs no acknowledgement. The Workflow's own status decides whether the backstop
     continues.
     """
-    finding = Finding("new-run", reason, remedies=(new_run_remedy(commands.submit(poll)),))
+    if verdict.exit is not None:
+        return verdict
+    reason = finished_reason(workflow, poll.parameters.workflow_uid)
+    if not reason:
+        return verdict
+    key = WORKFLOW_FULL_KEY if has_failed_for_size(workflow) else ""
+    finding = Finding("new-run", reason, remedies=(new_run_remedy(commands.submit(poll)),), key=key)
     return verdict.with_failure(Exit.BUG, finding)

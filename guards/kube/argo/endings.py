@@ -60,10 +60,13 @@ def _classify_unplanned_end(workflow: Object) -> Ending:
         only_lost_pods = all(_has_lost_its_pod(step) for step in failed_steps)
         return Ending.LOST_POD if only_lost_pods else Ending.FAILED
 
+    return Ending.FULL if has_failed_for_size(workflow) else Ending.FAILED
+
+
+def has_failed_for_size(workflow: Object) -> bool:
+    """Return whether Argo has failed the Workflow because it is too large to store."""
     is_argo_error = get_str(workflow, "status", "phase") == "Error"
-    if is_argo_error and _TOO_LARGE.search(get_str(workflow, "status", "message")):
-        return Ending.FULL
-    return Ending.FAILED
+    return is_argo_error and bool(_TOO_LARGE.search(get_str(workflow, "status", "message")))
 
 
 def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
