@@ -4,7 +4,8 @@
 # Enforce mode
 approval:
   means: The run is suspended until a person approves the new spec.
-  do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`, and revert the commit.
+  do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`, and
+    [revert the commit](a-failed-rollout.md#if-you-revert-instead).
 back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.

@@ -10,6 +10,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -54,7 +55,7 @@ def diff_and_plan(repository: Path) -> list[str]:
 
 def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: Path) -> None:
     page, homelab = ROOT / "docs/your-first-upgrade.md", Homelab()
-    (submit,) = COMMAND.findall(page.read_text(encoding="utf-8"))
+    submit, _update_addons = COMMAND.findall(page.read_text(encoding="utf-8"))
     homelab.git.commit("cp", POOL)
     homelab.cluster.advance(5)
     homelab.cluster.after(15 * MINUTE, homelab.type, "capi-rollout status --cluster homelab")
@@ -62,6 +63,14 @@ def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: P
     homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
     typed = [text for text in homelab.shown if text.startswith("$ ")]
     assert_shown(page, [*diff_and_plan(tmp_path), *typed])
+
+
+def test_first_upgrade_updates_the_addons_with_the_version_that_it_has_rolled_out(tool: Callable[[str], str]) -> None:
+    page = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
+    _, *arguments = shlex.split(COMMAND.findall(page)[-1])
+    assert f"+  version: v{arguments[arguments.index('--to') + 1]}\n" in page
+    # With --help, talosctl still rejects an unknown flag, and contacts nothing.
+    assert subprocess.run([tool("talosctl"), *arguments, "--help"], capture_output=True, check=False).returncode == 0
 
 
 def test_failed_rollout_shows_the_output_of_each_command() -> None:
