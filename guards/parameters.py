@@ -93,6 +93,18 @@ class Notify(StrEnum):
     ALERTMANAGER = "alertmanager"
 
 
+class AutomaticRuns(StrEnum):
+    """The runs that start without a command. From TRIGGER on, each value includes those before it."""
+
+    UNKNOWN = "unknown"
+    NONE = "none"
+    TRIGGER = "trigger"
+    """The Sensor starts a run for each change of the control plane. The later values are those of the backstop."""
+    LOST_EVENTS = "lost-events"
+    CONTINUE = "continue"
+    ALL = "all"
+
+
 def _validate_generation(text: str) -> str:
     if text and not re.fullmatch(r"[1-9]\d{0,18}", text):  # an int64 has at most 19 digits
         raise ValueError(f"{text!r} is not a metadata.generation (a whole number, or empty)")
@@ -267,6 +279,9 @@ class Parameters(BaseModel):
     waive: Waivers = template_field("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
     deadline: Duration = template_field(
         "0s", description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo."
+    )
+    automatic_runs: AutomaticRuns = template_field(
+        AutomaticRuns.UNKNOWN, description="The runs that the trigger and the backstop start. It only affects advice."
     )
     contract: str = template_field(CONTRACT, description="Contract version of the WorkflowTemplate.")
     workflow_name: OptionalName = template_field("", description="Name of this Workflow.")

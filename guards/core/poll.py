@@ -13,7 +13,7 @@ from typing import Any
 
 from guards.core.model import Machine, Memoizing, Pool, Ready, Snapshot
 from guards.core.run_state import RunState
-from guards.parameters import SCOPES, Parameters, Scope
+from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
 
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
@@ -68,6 +68,12 @@ class Poll(Memoizing):
             machines = self.snapshot.machines_in_scope(scope)
             paused += [f"Machine {machine.name}" for machine in machines if machine.paused]
         return tuple(paused)
+
+    @property
+    def has_trigger(self) -> bool:
+        """Return whether a change of the control plane is known to get a run, from the Sensor or the backstop."""
+        is_configured = self.parameters.automatic_runs not in (AutomaticRuns.UNKNOWN, AutomaticRuns.NONE)
+        return is_configured and not self.snapshot.control_plane_kind_error
 
     def is_stopped(self, pool: Pool) -> bool:
         """Return whether an earlier stop keeps this run from rolling out the pool."""

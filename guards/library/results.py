@@ -103,4 +103,4 @@ def to_public_findings(result: verdict.Result) -> tuple[Finding, ...]:
 def _to_public_remedy(remedy: remedies.Remedy) -> Remedy:
     """Convert a remedy. The steps that must come before it inherit its `loss`."""
     earlier_steps = tuple(Remedy(step.text, step.command, remedy.loss.value) for step in remedy.first)
-    return Remedy(remedy.text, remedy.command, loss=remedy.loss.value, first=earlier_steps)
+    return Remedy(remedy.last_step.text, remedy.last_step.command, loss=remedy.loss.value, first=earlier_steps)

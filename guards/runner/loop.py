@@ -195,7 +195,7 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
         resume_in = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=resume_in)
 
-    result = result.noting(describe_due_expiry(poll))
+    result = session.with_start_advice(poll, result).noting(describe_due_expiry(poll))
     lease_warning = session.finish(poll, result)
     result = result.noting(lease_warning)
     if notifier is not None:

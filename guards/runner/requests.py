@@ -5,19 +5,31 @@ run. From the record, a new run can tell whether somebody has asked for it, and 
 repeats an earlier request, and is *declined*. `guards.core.requests` decides, and this module does the I/O.
 """
 
+from dataclasses import replace
 from datetime import datetime
 
+from guards.core.explain.other_runs import findings_with_start
+from guards.core.findings import collect_remedies
 from guards.core.last_run import LastRun
+from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.request_record import Ending, RequestRecord, with_current_specs, with_ending, with_stop
+from guards.core.request_record import (
+    Ending,
+    RequestRecord,
+    is_request_of_run,
+    with_current_specs,
+    with_ending,
+    with_stop,
+)
 from guards.core.requests.admission import decline_unrequested_run
+from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.endings import classify_ending
+from guards.kube.argo.endings import classify_deliberate_end, classify_ending
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.submissions import read_submission
@@ -27,10 +39,11 @@ from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.lease.requests import RecordUpdate, update_request_record
+from guards.kube.lease.requests import RecordUpdate, read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import SCOPES, Parameters
+from guards.parameters import SCOPES, AutomaticRuns, Parameters
 from guards.shared.naming import lease_name
+from guards.shared.sentences import format_failure
 
 
 def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
@@ -142,6 +155,22 @@ def _try_poll(cluster: ManagementCluster, clock: Clock, parameters: Parameters) 
         return Observer(cluster, clock, parameters).poll()
     except KubeError:
         return None
+
+
+def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, lease_state: LeaseState) -> Result:
+    """Return the result that ends a run, with its advice to start another saying whether one starts anyway."""
+    advises_a_run = any(remedy.start for remedy in collect_remedies(result.causes))
+    if not advises_a_run or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
+        return result
+    try:
+        record = read_request_record(cluster, poll.parameters)
+    except (KubeError, UnreadableLease):
+        return result  # the advice then makes no promise
+
+    is_requested = is_request_of_run(record, poll.parameters.workflow_uid)
+    start = predict_start(poll, record, lease_state, classify_deliberate_end(result) if is_requested else None)
+    causes = findings_with_start(poll, start, result.causes)
+    return replace(result, sentence=format_failure(causes, result.label), causes=causes)
 
 
 def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:

@@ -35,6 +35,7 @@ from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
+from guards.runner import requests
 from guards.runner.absences import MachineAbsences
 from guards.runner.run_outcome import OUTCOME_RETRY_SECONDS, OUTCOME_TIMEOUT, build_last_run, ends_run
 from guards.shared.durations import format_duration
@@ -156,6 +157,9 @@ class LeaseSession:
             return True
         return not is_same_state(extract_persisted_state(poll.run_state), self._stored_run_state)
 
+    def with_start_advice(self, poll: Poll, result: Result) -> Result:
+        return requests.with_start_advice(self._cluster, poll, result, self.lock.lease_state)
+
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
 
@@ -275,6 +279,9 @@ class NoOpLeaseSession:
 
     def remediation_summary(self) -> str:
         return ""
+
+    def with_start_advice(self, poll: Poll, result: Result) -> Result:
+        return result
 
     def finish(self, poll: Poll, result: Result) -> str:
         return ""

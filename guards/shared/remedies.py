@@ -10,7 +10,7 @@ looking for, so it is listed first even if it is riskier.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 
@@ -52,6 +52,28 @@ class Purpose(StrEnum):
         return cls.FIX  # for a value that a newer release has stored
 
 
+class Start(StrEnum):
+    """Whether the run that a remedy advises starts without its command. The values are stored."""
+
+    UNKNOWN = "unknown"
+    MANUAL = "manual"
+    BY_COMMIT = "by-commit"
+    """It does if the operator's fix changes the control plane."""
+    AUTOMATIC = "automatic"
+
+    @classmethod
+    def _missing_(cls, _value: object) -> "Start":
+        return cls.UNKNOWN  # for a value that a newer release has stored
+
+
+_START_NOTES = {
+    Start.MANUAL: " (none starts by itself)",
+    Start.BY_COMMIT: " (none starts by itself, unless the control plane changes)",
+}
+_WAIT_FOR_THE_RUN = "wait up to 20 minutes for the run that starts by itself"
+"""The backstop lets a commit rest for ten minutes, and makes a pass every ten minutes."""
+
+
 @dataclass(frozen=True, slots=True)
 class Step:
     """An instruction, and the command that carries it out. A step that is done by hand or in git has no command."""
@@ -74,10 +96,19 @@ class Remedy:
     first: tuple[Step, ...] = ()
     """The steps that must come before this one, in order."""
     purpose: Purpose = Purpose.FIX
+    start: Start | None = field(default=None, compare=False)
+    """None unless the remedy ends with an ordinary run. `remedies_with_start` sets the other values."""
+
+    @property
+    def last_step(self) -> Step:
+        """`text` and `command` as an operator reads them."""
+        if self.start is Start.AUTOMATIC:
+            return Step(_WAIT_FOR_THE_RUN)
+        return Step(self.text + _START_NOTES.get(self.start or Start.UNKNOWN, ""), self.command)
 
     @property
     def steps(self) -> tuple[Step, ...]:
-        return (*self.first, Step(self.text, self.command))
+        return (*self.first, self.last_step)
 
     @property
     def commands(self) -> tuple[str, ...]:
@@ -112,14 +143,15 @@ def inspection_remedy(text: str, command: str) -> Remedy:
     return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.INSPECT)
 
 
-def new_run_remedy(command: str, *first: Step, text: str = "start a run", loss: Risk = Risk.NOTHING) -> Remedy:
-    """Return a remedy that starts a run after the steps `first`."""
-    return Remedy(text, command, loss=loss, first=first, purpose=Purpose.RUN)
+def new_run_remedy(command: str, *first: Step, text: str = "", loss: Risk = Risk.NOTHING) -> Remedy:
+    """Return a remedy that starts a run after the steps `first`. `text` is for a run that only a person starts."""
+    start = None if text else Start.UNKNOWN
+    return Remedy(text or "start a run", command, loss=loss, first=first, purpose=Purpose.RUN, start=start)
 
 
 def suggest_rerun(command: str, text: str = "start a run") -> Remedy:
     """Return the remedy that starts a run after the operator has applied one of the other remedies."""
-    return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.RERUN)
+    return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.RERUN, start=Start.UNKNOWN)
 
 
 def multi_command_remedy(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
@@ -178,4 +210,5 @@ def _risk_sort_key(remedy: Remedy) -> tuple[int, bool]:
 def remedy_to_json(remedy: Remedy) -> dict[str, object]:
     """Return the form in which `-o json` and webhooks show a remedy."""
     first = [{"text": step.text, "command": step.command} for step in remedy.first]
-    return {"text": remedy.text, "command": remedy.command, "loss": remedy.loss.value, "first": first}
+    last = remedy.last_step
+    return {"text": last.text, "command": last.command, "loss": remedy.loss.value, "first": first}

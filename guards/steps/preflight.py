@@ -35,7 +35,7 @@ from guards.kube.lease.requests import update_request_record
 from guards.parameters import Parameters, Scope
 from guards.runner.gate_probe import gate_inactive_reason
 from guards.runner.poller import Poller
-from guards.runner.requests import admit_run
+from guards.runner.requests import admit_run, with_start_advice
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import triggered_workflow_name
 from guards.shared.semaphore import ENFORCED_OUTPUT
@@ -88,7 +88,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             result = _finish(environment, poll, result)
             if result.decision in _PASSING_DECISIONS and uses_lease and parameters.workflow_uid:
                 _lift_stop(environment, poller, poll)
-            return result
+            return with_start_advice(environment.cluster, poll, result, lease_state)
 
         if cause := lost_visibility_failure(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)

@@ -20,6 +20,7 @@ from guards.kube.lease.requests import read_request_record
 from guards.parameters import Parameters, Scope
 from guards.runner.loop import supervise
 from guards.runner.poller import Poller
+from guards.runner.requests import with_start_advice
 from guards.runner.session import LeaseSession, NoOpLeaseSession
 from guards.steps.environment import Environment
 from guards.steps.permissions import has_lease
@@ -96,11 +97,10 @@ def _recheck_before_start(
     """
     poll = Poll(first_snapshot, RunState(started_at=first_snapshot.taken_at), poller.observer.parameters)
     refused = check_step_start(poll, lease_state)
-    if refused or not has_record:
-        return refused
-
-    request_record = poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
-    return refuse_outdated_backstop_run(poll, request_record)
+    if has_record and not refused:
+        request_record = poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
+        refused = refuse_outdated_backstop_run(poll, request_record)
+    return with_start_advice(environment.cluster, poll, refused, lease_state) if refused else None
 
 
 def _open_session(

@@ -29,7 +29,7 @@ from guards.shared.text import split_clauses
 from workflows.live.insight import Insight, Level
 from workflows.live.quorum import lost_quorum_notices
 from workflows.live.replacements import describe_replacement
-from workflows.live.retry_advice import retry_remedies
+from workflows.live.retry_advice import has_reverted_successor, retry_remedies
 from workflows.live.situation import Situation
 
 
@@ -81,6 +81,8 @@ def _awaiting_run_notice(
     workload_wait = _last_workload_wait(situation, replacement)
     workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
     workload_remedies = _inspect_or_revert_remedies(situation, workload_wait) if workload_wait else []
+    if has_reverted_successor(situation.poll, replacement):
+        workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
     submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
     skip_offer = _offer_to_skip(situation, replacement)
 

@@ -15,30 +15,65 @@ from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
 from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
 from guards.core.gate.conditions.comparisons import needs_workload_comparison
 from guards.core.gate.conditions.hooks import find_successor
+from guards.core.gate.machines.health import is_reverted
+from guards.core.gate.machines.roster import find_record_pool
+from guards.core.gate.plan import plan
+from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.shared.hooks import Phase
-from guards.shared.remedies import Remedy, drop_revert_priority
+from guards.shared.remedies import Remedy, drop_revert_priority, new_run_remedy
 from guards.shared.rules import PRECONDITION_RULES
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.next_run import continue_command
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 
 def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn of each successor that only a retry can take back to the earlier spec.
+    """Warn of each successor that a run must take back to the earlier spec, and offer that run.
 
-    Yield nothing while a run is active, because the run offers the retry itself.
+    Yield nothing while a run is active, because that run finishes the revert, or offers the retry itself.
     """
     if situation.active_run:
         return
     for replacement in known_open_replacements(situation):
-        for retry in retry_remedies(situation, replacement):
-            if retry.finishes_a_revert:
-                text = f"The revert is not finished until {replacement.successor_name} is replaced"
-                finding = Finding("retry", text, remedies=(retry,), key=replacement.name)
-                yield notice_from_finding(Level.WARNING, finding, details=())
+        retries = retry_remedies(situation, replacement)
+        runs = [retry for retry in retries if retry.finishes_a_revert]
+        is_ordinary = not retries or _is_ordinary_run_enough(replacement, retries)
+        if is_ordinary and _can_take_back(situation, replacement):
+            runs = [new_run_remedy(continue_command(situation))]
+        for run in runs:
+            text = f"The revert is not finished until {replacement.successor_name} is replaced"
+            finding = Finding("retry", text, remedies=(run,), key=replacement.name)
+            yield notice_from_finding(Level.WARNING, finding, details=())
+
+
+def _can_take_back(situation: Situation, replacement: Replacement) -> bool:
+    """Return whether a run can replace a reverted successor. One that is down may need an operator first."""
+    poll = situation.poll
+    successor = find_successor(poll, replacement)
+    if successor is None or not has_reverted_successor(poll, replacement):
+        return False
+    removals = [removal for pool_plan in plan(poll) for removal in pool_plan.allowed_removals]
+    goes_next = any(successor in removal.machines for removal in removals)
+    return (goes_next or is_available(successor)) and can_submit(situation)
+
+
+def has_reverted_successor(poll: Poll, replacement: Replacement) -> bool:
+    """Return whether the successor still has the spec of a commit that has been reverted."""
+    successor = find_successor(poll, replacement)
+    pool = find_record_pool(poll, replacement)
+    return successor is not None and pool is not None and is_reverted(poll, pool, successor)
+
+
+def _is_ordinary_run_enough(replacement: Replacement, retries: tuple[Remedy, ...]) -> bool:
+    """Return whether the retries need no step before their run, and only the wait for workloads is open.
+
+    That wait does not keep a run from replacing the successor itself.
+    """
+    return replacement.awaits_only_workloads and not any(retry.first for retry in retries)
 
 
 def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Remedy, ...]:
@@ -54,10 +89,7 @@ def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Reme
 
 def _should_retry_first(situation: Situation, replacement: Replacement, retries: tuple[Remedy, ...]) -> bool:
     """Return whether a retry could start now, and would achieve more than an ordinary run."""
-    # A wait for workloads does not keep a run from replacing the successor itself. So if the retry needs no step
-    # before its run, an ordinary run does the same.
-    needs_step_before_run = any(retry.first for retry in retries)
-    if replacement.awaits_only_workloads and not needs_step_before_run:
+    if _is_ordinary_run_enough(replacement, retries):
         return False
     if not can_submit(situation) or _has_unrelated_failure(situation):
         return False

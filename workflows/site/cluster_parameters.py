@@ -5,6 +5,7 @@ with separators, or JSON.
 """
 
 from guards.kube.capi.control_planes import registry
+from guards.parameters import AutomaticRuns
 from guards.shared.check_specs import encode_checks
 from guards.shared.storage import encode_storage
 from guards.shared.volumes import encode_volumes
@@ -42,9 +43,21 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
     if waivers:
         parameters["waive"] = ",".join(waivers)
 
+    if site.enforces(cluster) or site.backstop:
+        parameters["automaticRuns"] = _automatic_runs(site, cluster).value
     if site.enforces(cluster):
         parameters |= _enforce_mode_parameters(site, cluster)
     return parameters
+
+
+def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:
+    if not cluster.trigger:
+        return AutomaticRuns.NONE
+    if isinstance(site.backstop, str):
+        return AutomaticRuns(site.backstop)
+    if site.backstop:
+        return AutomaticRuns.LOST_EVENTS
+    return AutomaticRuns.TRIGGER if site.has_trigger else AutomaticRuns.NONE
 
 
 def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:

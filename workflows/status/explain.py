@@ -177,7 +177,8 @@ def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     distinct: dict[object, Remedy] = {}
     for remedy in sort_by_risk(remedies):
         is_run_advised = any(_is_ordinary_run(earlier) for earlier in distinct.values())
-        if remedy.purpose is Purpose.RERUN and is_run_advised:
+        is_repeated = any(earlier.start and earlier.command == remedy.command for earlier in distinct.values())
+        if is_run_advised and (remedy.purpose is Purpose.RERUN or (is_repeated and _is_ordinary_run(remedy))):
             continue
         distinct.setdefault(_remedy_key(remedy), remedy)
     return tuple(distinct.values())

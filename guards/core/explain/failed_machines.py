@@ -6,7 +6,7 @@ or decide to wipe it.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from guards.core.explain.manual_delete import manual_delete_remedy
 from guards.core.explain.manual_repairs import sibling_machines
@@ -23,7 +23,7 @@ from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll, is_available
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
+from guards.shared.remedies import Remedy, Risk, Start, Step, new_run_remedy
 from guards.shared.resources import MACHINES
 
 
@@ -89,7 +89,11 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
 
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
-        yield new_run_remedy(submit_command, Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}"))
+        step = Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}")
+        if pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not poll.parameters.repair:
+            yield replace(new_run_remedy("", step), start=Start.AUTOMATIC)
+        else:
+            yield new_run_remedy(submit_command, step)
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:

@@ -5,6 +5,7 @@ For example, if two workers are down, an ordinary run is refused, but a run of t
 so the advice always agrees with the gate.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.core.gate import commands
@@ -17,8 +18,9 @@ from guards.core.poll import (
     Poll,
     is_available,
 )
-from guards.parameters import Scope
-from guards.shared.remedies import Step
+from guards.core.verdict import Finding
+from guards.parameters import AutomaticRuns, Scope
+from guards.shared.remedies import Remedy, Start, Step
 from guards.shared.rules import look_up_rule
 
 
@@ -70,3 +72,30 @@ def _are_successors_available(poll: Poll) -> bool:
 def stop_run_step(poll: Poll) -> Step:
     """Return the step without which a new run would queue behind the active one."""
     return Step("stop the active run", commands.cli(poll, "stop"))
+
+
+def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
+    """Return the remedies for a finding of this rule, with each ordinary run saying whether it starts by itself.
+
+    `start` comes from `predict_start`, and holds for the present specs. It is unknown while a run is active.
+    """
+    worded = []
+    for remedy in remedies:
+        # A stop, a failure or a refusal is never continued, so only a commit can lead to a run after such a fix.
+        follows_a_fix = bool(remedy.first) or look_up_rule(rule).needs_spec_change
+        if remedy.start is None or not remedy.command or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
+            worded.append(remedy)
+        elif not follows_a_fix:
+            worded.append(replace(remedy, start=start))
+        elif start is Start.AUTOMATIC:  # the fix may change the specs
+            worded.append(replace(remedy, start=Start.UNKNOWN))
+        else:
+            worded.append(replace(remedy, start=Start.BY_COMMIT if poll.has_trigger else Start.MANUAL))
+    return tuple(worded)
+
+
+def findings_with_start(poll: Poll, start: Start, findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    return tuple(
+        replace(finding, remedies=remedies_with_start(poll, start, finding.rule, finding.remedies))
+        for finding in findings
+    )

@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from guards.core.explain.certificates import describe_due_expiry
+from guards.core.explain.other_runs import findings_with_start
 from guards.core.gate import commands
 from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.lease_state import LeaseState
@@ -27,6 +28,7 @@ from guards.core.request_record import (
     are_specs_unchanged,
 )
 from guards.core.requests.continuation import have_specs_settled
+from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import (
     START_GRACE,
     UNREACHABLE_CAUSE,
@@ -111,7 +113,8 @@ def waiting_work_notice(
         remedies = (commands.explain_remedy(poll),)
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
     causes = (*problems, *_refusal_causes(next_run))
-    return BackstopNotice(idle_state.topic, (finding, *next_run.findings), is_chosen and is_whole, causes, ended_causes)
+    findings = findings_with_start(poll, predict_start(poll, record, lease_state), (finding, *next_run.findings))
+    return BackstopNotice(idle_state.topic, findings, is_chosen and is_whole, causes, ended_causes)
 
 
 def end_of_run_notice(poll: Poll | None, lease_state: LeaseState) -> BackstopNotice:

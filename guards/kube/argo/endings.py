@@ -46,9 +46,9 @@ def classify_ending(workflow: Object, result: Result | None, stored: LastRun | N
 
     # Prefer the Lease: a pod may store its failure there, and then be evicted before Argo records the exit code.
     if stored and stored.run_uid == get_str(workflow, "metadata", "uid") and stored.exit in _DELIBERATE_EXITS:
-        return _classify_deliberate_end(stored.result)
+        return classify_deliberate_end(stored.result)
     if result is not None and result.exit in _DELIBERATE_EXITS:
-        return _classify_deliberate_end(result)
+        return classify_deliberate_end(result)
 
     return _classify_unplanned_end(workflow)
 
@@ -89,7 +89,7 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
     return ended_at >= started_at + time_limit
 
 
-def _classify_deliberate_end(result: Result) -> Ending:
+def classify_deliberate_end(result: Result) -> Ending:
     """Classify the result of a step that has itself decided to end the run.
 
     Three rules end a run without a failure: `hold`, if an operator has put the rollout on hold, `stopped`, if only

@@ -175,6 +175,7 @@ spec:
           defaults:
             deadline: "48h"
           default/homelab:
+            automaticRuns: trigger
             enforce: "true"
             workerOrder: homelab-workers
       - {name: contract, value: "2"}

@@ -45,7 +45,8 @@ class Installation(Argo):
         self.unbootable, self.expiries, self.pings = set(), {}, []
         self.runs, self.listeners = [], []
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
-        settings = SETTINGS | {"controlPlaneProvider": provider} | settings
+        automatic_runs = (starts or "trigger") if has_trigger else "none"
+        settings = SETTINGS | {"controlPlaneProvider": provider, "automaticRuns": automatic_runs} | settings
         super().__init__(
             settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true"
         )

@@ -94,7 +94,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     """
     own = {
         "siteValues": 'defaults:\n  deadline: "48h"\n'
-        'default/homelab:\n  enforce: "true"\n  workerOrder: homelab-workers\n',
+        'default/homelab:\n  automaticRuns: trigger\n  enforce: "true"\n  workerOrder: homelab-workers\n',
         "contract": "2",  # an image of contract 1 would roll without the rounds, and so without hooks
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",
@@ -104,7 +104,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     wanted = [{"name": name, "value": value} for name, value in (asked | own).items()]
     in_site_values = ("windows", "notify", "notifySecret", "enforce", "controlPlaneProvider", "workerOrder")
     in_site_values += ("exempt", "canary", "checks", "hooks", "preconditions", "waive", "deadline", "syncPeriod")
-    in_site_values += ("storage", "volumes", "allVolumes", "rebootFreed")
+    in_site_values += ("storage", "volumes", "allVolumes", "rebootFreed", "automaticRuns")
     assert [*asked, *own, "nodeName"] == names(
         [{"name": knob.name} for knob in KNOBS if knob.name not in in_site_values]
     )

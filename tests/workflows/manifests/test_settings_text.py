@@ -54,6 +54,22 @@ def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:
     return [row for row in rows if row["name"] == "siteValues"]
 
 
+@pytest.mark.parametrize(
+    ("keys", "cluster", "expected"),
+    [
+        ({}, {}, "trigger"),
+        ({"events": {"enabled": False}}, {}, "none"),
+        ({"events": {"enabled": False}, "backstop": True}, {}, "lost-events"),
+        ({"backstop": "continue"}, {"enforce": False}, "continue"),
+        ({"backstop": "all"}, {}, "all"),
+        ({"backstop": "all"}, {"trigger": False}, "none"),
+    ],
+)
+def test_steps_learn_which_runs_start_by_themselves(keys: dict, cluster: dict, expected: str) -> None:
+    site = site_with(cluster, {}, **keys)
+    assert values_by_cluster(site)["default/c0"]["automaticRuns"] == expected
+
+
 def test_settings_are_exported_as_structured_yaml() -> None:
     assert format_site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
         """\
@@ -63,6 +79,7 @@ defaults:
     - "22:00 6h"
   deadline: "48h"
 default/c0:
+  automaticRuns: trigger
   canary:
     defaults:
       soak: &soak "10m"
@@ -80,6 +97,7 @@ default/c0:
   workerOrder: db,web
 default/c1:
   windows: []
+  automaticRuns: trigger
   canary:
     defaults:
       soak: *soak

@@ -24,7 +24,7 @@ from guards.core.poll import Poll, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, new_run_remedy
+from guards.shared.remedies import new_run_remedy
 
 
 def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -102,7 +102,7 @@ def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
         if poll.parameters.covers(pool.scope):
             continue  # this run grants its permits
         if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
-            remedy = _new_run_remedy(commands.submit(poll, scope=Scope.ALL))
+            remedy = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
             yield Finding("new-run", f"{pool} must roll first", remedies=(remedy,))
 
 
@@ -117,7 +117,7 @@ def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
         needs_control_plane_run = any(control_plane_run_holds(request.poll))
         if needs_control_plane_run:
             submit_command = commands.submit(request.poll, scope=Scope.ALL)
-        yield Finding("new-run", "its template changed during this run", remedies=(_new_run_remedy(submit_command),))
+        yield Finding("new-run", "its template changed during this run", remedies=(new_run_remedy(submit_command),))
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
@@ -131,7 +131,3 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
         return False
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     return any(machine.outdated_reasons and is_ready(machine) for machine in machines)
-
-
-def _new_run_remedy(submit_command: str) -> Remedy:
-    return new_run_remedy(submit_command, text="start a run, unless the trigger has queued one")

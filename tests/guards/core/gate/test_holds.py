@@ -226,7 +226,7 @@ def pinned(template, uid="uid-w"):
     return {"run_state": {"pinned_pools": {uid: PinnedPool("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
 
 
-CHANGED = ("new-run", f"changed during this run; next: start a run, unless the trigger has queued one: {SUBMIT}")
+CHANGED = ("new-run", f"changed during this run; next: start a run: {SUBMIT}")
 TEMPLATES = {
     "same": ("w", pinned("b"), None),
     "changed": ("w", pinned("a"), CHANGED),

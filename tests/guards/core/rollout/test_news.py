@@ -113,3 +113,31 @@ def test_stall_notification_includes_the_findings_that_block_remediation() -> No
 
 def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:
     assert len({result_message(ASKED, Result(Exit.REFUSED, "x" * 199 + more), NOON).id for more in ("one", "two")}) == 1
+
+
+def test_failure_is_worded_without_nested_brackets() -> None:
+    failure = Result.failed(Exit.REFUSED, Finding("", "step purge failed (main: Error (exit code 1))"))
+    assert result_message(ASKED, failure, NOON).cause == "Step purge failed (main: Error, exit code 1)."
+
+
+def test_long_cause_is_shortened_and_hides_no_other() -> None:
+    long_cause = Finding("", "; ".join(f"w-{number} is down {'very ' * 60}" for number in range(5)))
+    cause = result_message(ASKED, Result.failed(Exit.REFUSED, long_cause, Finding("", "it is late")), NOON).cause
+    first, *others = cause.splitlines()
+    assert first.startswith("w-0 is down")
+    assert others == ["It is late", "`explain` has more details"]
+
+
+@pytest.mark.parametrize(("summary", "named"), [("", ["cp-2"]), ("cp-4 is not Ready", ["cp-4"])])
+def test_failure_names_a_hold_only_if_nothing_else_explains_it(summary: str, named: list[str]) -> None:
+    holds = Finding("quorum", "cp-2 is held", "TalosControlPlane cp"), Finding("order", "w-1 is held", "Pool w")
+    failure = Result.failed(Exit.TIMED_OUT, Finding("", "no progress", summary=summary), *holds)
+    message = result_message(ASKED, failure, NOON)
+    for text in (message.cause, message.text):
+        assert [name for name in ("cp-2", "cp-4", "w-1") if name in text] == named
+
+
+def test_last_notification_counts_in_place_updates_apart() -> None:
+    run_state = replace(at(NOON).run_state, replaced_count=1, updated_in_place_count=3)
+    message = result_message(ASKED, Result(Exit.DONE, ""), NOON, run_state=run_state)
+    assert message.cause == "This run replaced 1 machine, and updated 3 machines in place."
