@@ -96,6 +96,8 @@ def classify_deliberate_end(result: Result) -> Ending:
     stopped pools are left, and `new-run`, if another run must continue the rollout. If the result cites any second
     rule, it still counts as a failure.
     """
+    if result.exit is Exit.BUG and result.findings[0].key == WORKFLOW_FULL_KEY:
+        return Ending.FULL  # Argo has failed the Workflow first
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
 

@@ -151,6 +151,12 @@ def test_pod_of_a_failed_workflow_also_ends_in_watch_mode(install):
     assert run.process.has_ended
 
 
+def test_full_workflow_pages_if_no_backstop_continues_it(install):
+    site = interrupted(install(None))
+    site.live(400)
+    assert len(site.urgent) == 1
+
+
 def test_pod_of_a_full_workflow_revokes_its_unused_permit(install):
     site = install()
     site.stall("cp")
