@@ -85,7 +85,7 @@ namespaces:
   do: Create the namespace, or correct its name.
 notify:
   means: Each cluster has a [receiver or Prometheus alerts](alerts.md). The Secrets of `notify` and `backstopPing` contain a URL.
-  do: Set `notify` and [`backstopPing`](alerts.md#when-argo-itself-is-down), or add the key `url` to the Secret.
+  do: Set `notify`, or add the key `url` to the Secret.
 pod-security:
   means: If their namespace has the Pod Security level `restricted`, the containers that Argo adds to each pod (its executor) and the
     exported EventBus meet that level.

@@ -19,6 +19,7 @@ from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import DoctorCheck, run_checks
 from workflows.doctor.checks.programs import ARGO_RELEASES
+from workflows.doctor.checks.unattended import describe_unreported
 from workflows.doctor.collect import collect_facts
 from workflows.doctor.expected import expected_namespaces
 from workflows.doctor.facts import DoctorFacts
@@ -88,6 +89,7 @@ def plan_install(
 
     steps = [*prepared_config.steps, *export_steps]
     notes = [*prepared_config.notes, *export_notes, *warnings]
+    notes += [f"note: {text}" for text in describe_unreported(site)]
     # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
     if route:
         route.require_one_cluster(site)

@@ -174,10 +174,10 @@ def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder)
 
 
 def test_doctor_says_what_stays_unreported_without_a_ping(doctor, cluster, folder):
+    unreported = "without backstopPing, nobody is notified if Argo or the management cluster is down"
+    assert unreported not in " ".join(doctor().stdout.split())
     configured(folder, backstopPing=None)
-    code, (unreported, _nobody) = problems(doctor, "notify")
-    assert code == 0
-    assert "without backstopPing, nothing reports that Argo or the management cluster is down" in unreported
+    assert unreported in " ".join(doctor().stdout.split())
 
 
 def test_doctor_reports_a_suspended_left_over_or_missing_backstop(doctor, cluster, folder):

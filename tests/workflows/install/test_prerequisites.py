@@ -184,7 +184,7 @@ def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, in
 def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, folder, command):
     output = run(*command.split(), "--image", "registry.test/lab/guards:1").stderr
     assert (output.count("backstop: continue"), output.count("nobody would be notified")) == (1, 1)
-    assert command == "init" or "without backstopPing, nothing reports that Argo" in output
+    assert command == "init" or "without backstopPing, nobody is notified if Argo" in output
     config = (folder / "rollout.yaml").read_text()
     assert "\nbackstop: continue" in config
     assert "\n# notify:" in config

@@ -8,8 +8,6 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import SECRET
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 
-_SILENT_FAILURES = "that Argo or the management cluster is down, the step image cannot be pulled, or the receiver fails"
-
 
 def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
@@ -18,12 +16,6 @@ def receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield _check_url_secret(facts, name, purpose="notifications", example_url="https://ntfy.sh/TOPIC")
     if site.backstop_ping:
         yield _check_url_secret(facts, site.backstop_ping, purpose="pings", example_url="URL")
-    elif site.monitoring:
-        yield good(f"without backstopPing, only Prometheus reports {_SILENT_FAILURES}")
-    else:
-        keys = "`backstopPing`" if site.backstop else "`backstop` and `backstopPing`"
-        advice = f"set {keys} in rollout.yaml (docs/alerts.md#when-argo-itself-is-down)"
-        yield warning_row(f"without backstopPing, nothing reports {_SILENT_FAILURES}", advice)
 
     without_receiver = [
         f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)

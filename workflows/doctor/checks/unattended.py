@@ -22,7 +22,7 @@ from workflows.doctor.kinds import CRON_WORKFLOW
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests.backstop import kubeconfig_secret_names, talos_secret_names
 from workflows.manifests.metadata import BACKSTOP_NAME
-from workflows.site import Cluster
+from workflows.site import Cluster, Site
 
 
 def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -36,13 +36,23 @@ def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield warning_row(f"backstop is false, but {subject} is left over, and can still start runs", delete)
     elif not facts.site.backstop:
         message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
+        message = "; ".join([message, *describe_unreported(facts.site)])
         yield warning_row(message, "set `backstop: continue` in rollout.yaml")
     elif cron is None:
         yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)
     elif get_field(cron, "spec", "suspend"):
         yield warning_row(f"{subject} is suspended", f"argo cron resume -n {namespace} {BACKSTOP_NAME}")
     else:
-        yield good(f"{subject} is scheduled")
+        yield good("; ".join([f"{subject} is scheduled", *describe_unreported(facts.site)]))
+
+
+def describe_unreported(site: Site) -> Iterator[str]:
+    """Yield what no notification can report, unless an outside service expects the backstop's ping."""
+    if not site.backstop_ping:
+        yield (
+            "without backstopPing, nobody is notified if Argo or the management cluster is down, the step image "
+            "cannot be pulled, or the receiver fails (docs/alerts.md#when-argo-itself-is-down)"
+        )
 
 
 def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
