@@ -11,6 +11,7 @@ from guards.simulator import faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.applications import stamp
+from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.simulator import permit_edits
 from tests.support.workloads import DRIVER, WithWorkloads, node, pod
 
@@ -203,6 +204,19 @@ def test_printed_skips_and_the_waiver_end_the_hold():
         run = lab.rerun(5 * MINUTE)
     run.succeeded()
     held().rerun(waive="workload/shop/driver").succeeded()
+
+
+def test_record_that_is_opened_again_repeats_no_hook():
+    class WithHooks(WithWorkloads, Hooked):
+        pass
+
+    lab = WithHooks("w")
+    lab.on_removal("w-2", lab.crashing.add, "w-4")
+    lab.on_removal("w-2", lab.after, 5 * MINUTE, lab.crashing.clear)
+    run = lab.run()
+    run.succeeded()
+    assert "driver-w-4" in run.logged("workload")
+    assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2", "w-3"]
 
 
 def test_deleted_daemon_set_holds_nothing():
