@@ -51,8 +51,8 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[LinstorApi]:
 class OnLinstor(ProbingWithHooks):
     """A simulated cluster whose Nodes come and go in LINSTOR too."""
 
-    def __init__(self, api: LinstorApi, *changed: str) -> None:
-        super().__init__(*changed, workers={"w": 4}, hooks={"": {BEFORE: [WIPED.name], AFTER: [WIPED.name]}})
+    def __init__(self, api: LinstorApi, *changed: str, workers: int = 4) -> None:
+        super().__init__(*changed, workers={"w": workers}, hooks={"": {BEFORE: [WIPED.name], AFTER: [WIPED.name]}})
         self.linstor, self.client = api.linstor, api.reader
         self.fewest_copies = 2
         self.successors_have_disks = True
