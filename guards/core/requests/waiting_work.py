@@ -92,7 +92,7 @@ def waiting_work_notice(
     is_stopped = bool(held_pools(poll, record))
 
     # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
-    is_new_change = idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
+    is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
     awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
     is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
     if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:

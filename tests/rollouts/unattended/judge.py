@@ -169,7 +169,11 @@ class RequestJudge:
             self._waits_since, self.last_change = None, site.seconds
             name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
             follows_commit = bool(allowed) and self.has_new_commit and site.has_trigger
-            assert allowed.get(name) == self.specs()[name] or follows_commit, f"nobody asked for {grant.machines}"
+            # A commit during a run may replace that run's own successor if it cannot boot, but no working machine.
+            unbootable = {machine.name for machine in site.machines() if machine.template in site.unbootable}
+            is_fix = name in allowed and bool(grant.machines) and set(grant.machines) <= unbootable
+            is_asked_for = allowed.get(name) == self.specs()[name] or follows_commit or is_fix
+            assert is_asked_for, f"nobody asked for {grant.machines}"
             self._check_stop(grant)
 
     def _check_stop(self, grant) -> None:

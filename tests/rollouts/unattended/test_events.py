@@ -176,7 +176,8 @@ def test_an_outdated_pool_that_is_left_paused(install, starts):
     faults.pause(site, "MachineDeployment", "w")
     site.live()
     assert site.removed == CP
-    assert site.urgent
+    assert site.advised("capi-rollout release")
+    assert not site.urgent
     faults.resume(site, "MachineDeployment", "w")
     needs_a_submit(site, acknowledge="true")
 

@@ -183,11 +183,11 @@ def awaiting_approval(judged):
 
 
 def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
-    site = judged(**LONG_SOAK)
+    site = judged(controlPlaneTimeout="4h", **LONG_SOAK)
     site.push("cp", "w")
-    site.live(until=lambda: site.active and site.active.suspension)
+    site.live(PASS)
     site.brake()
-    site.live(3 * HOUR)
+    site.live(HOUR + PASS)
     assert site.active
     assert any("Paused" in message.text for message in site.messages)
     assert not site.urgent
