@@ -24,6 +24,7 @@ var faults = map[string][]string{
 	"reboot-seconds": nil,
 	"snapshot":       nil,
 	"stage":          runtime.MachineStageStrings(),
+	"static-pods":    {"absent"},
 }
 
 // written are the annotations of talos-lab itself.

@@ -200,6 +200,9 @@ func (l *lab) tend(ctx context.Context, c *cluster) {
 		}
 		l.free(ctx, m, nodes[m.node] != nil)
 	}
+	if c.onHosts {
+		l.syncMirrorPods(ctx, c, mine, nodes)
+	}
 }
 
 // power starts a machine that has been away long enough, and opens or shuts its port.
