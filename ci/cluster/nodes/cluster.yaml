@@ -69,7 +69,7 @@ spec:
   machineTemplate:
     spec: {infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevMachineTemplate, name: ${name}}}
   kubeadmConfigSpec:
-    files: [{path: /etc/lab-network.sh, encoding: base64, content: ${network}}]
+    files: ${files}
     preKubeadmCommands: [sh /etc/lab-network.sh]
     # All nodes share a few cores, so the timeouts of elections are twice their defaults or more.
     clusterConfiguration:

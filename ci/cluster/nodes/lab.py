@@ -42,8 +42,11 @@ def up(name: str) -> None:
     create(name, pulled.node_image())
 
 
-def create(name: str, image: str, control_planes: int = 3, workers: int = 3) -> None:
-    """Create the workload cluster from this node image if it is missing, and wait until all machines are Ready."""
+def create(name: str, image: str, control_planes: int = 3, workers: int = 3, static_pod: str = "") -> None:
+    """Create the workload cluster from this node image if it is missing, and wait until all machines are Ready.
+
+    `static_pod` is the manifest of a further static pod for the control-plane machines.
+    """
     folder(name).mkdir(parents=True, exist_ok=True)
     (folder(name) / "rollout.yaml").write_text(yaml.safe_dump(site(name), sort_keys=False))
     pools = {f"kubeadmcontrolplane/{name}-cp": control_planes}
@@ -53,8 +56,7 @@ def create(name: str, image: str, control_planes: int = 3, workers: int = 3) -> 
         docker.shows("docker", "tag", kind.STEP_IMAGE, PRELOADED_IMAGE)
     existing = kube.kubectl("-n", name, "get", *pools, "--ignore-not-found", "-o", "name").split()
     if len(existing) < len(pools):
-        version = docker.shows("docker", "run", "--rm", "--entrypoint=cat", image, "/kind/version").strip()
-        kube.apply(manifest(name, image, version, control_planes, workers))
+        kube.apply(manifest(name, image, control_planes, workers, static_pod))
     say(f"waiting for the machines; watch them: kubectl -n {name} get machines -w")
     for pool, count in pools.items():
         kube.kubectl("-n", name, "wait", pool, f"--for=jsonpath={{.status.readyReplicas}}={count}", "--timeout=20m")
@@ -95,16 +97,23 @@ def management_cluster() -> None:
         kind.up("capi", (), config)
 
 
-def manifest(name: str, image: str, version: str, control_planes: int = 3, workers: int = 3) -> str:
+def manifest(name: str, image: str, control_planes: int, workers: int, static_pod: str) -> str:
     """Return the cluster's objects. Without workers, the control plane accepts every pod, including those of a run."""
+    version = docker.shows("docker", "run", "--rm", "--entrypoint=cat", image, "/kind/version").strip()
     text = (HERE / "cluster.yaml").read_text()
     if workers:
         text += "---\n" + (HERE / "workers.yaml").read_text()
+    network = base64.b64encode((HERE / "network.sh").read_bytes()).decode()
+    files = [{"path": "/etc/lab-network.sh", "encoding": "base64", "content": network}]
+    if static_pod:
+        content = base64.b64encode(static_pod.encode()).decode()
+        files.append({"path": "/etc/kubernetes/manifests/lab.yaml", "encoding": "base64", "content": content})
     return Template(text).substitute(
         name=name,
         image=image,
         version=version,
-        network=base64.b64encode((HERE / "network.sh").read_bytes()).decode(),
+        network=network,
+        files=json.dumps(files),
         control_planes=control_planes,
         surge=0 if control_planes >= 3 else 1,  # the provider's own rule
         workers=workers,

@@ -24,14 +24,15 @@ from tests.system.nodes.pivot import move_into_itself
 pytestmark = [pytest.mark.nodes, pytest.mark.timeout(5400)]
 NAME = "three"
 DEFECT = "/etc/lacks-extension"
-"""The DaemonSet crashes on a Node that has this file."""
+"""The DaemonSet and the static pod crash on a Node that has this file."""
 
 
 @pytest.fixture(scope="module")
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     if not (nodes.folder(NAME) / "kubeconfig").exists() or not Lab(NAME).is_self_managed():
         request.getfixturevalue("management")
-        nodes.create(NAME, images.NODE, workers=0)
+        agent = manifest("static_pod.yaml", image=nodes.PRELOADED_IMAGE, defect=DEFECT)
+        nodes.create(NAME, images.NODE, workers=0, static_pod=agent)
         move_into_itself(Lab(NAME), tmp_path_factory.mktemp("releases"), leader_election=True)
     yield Lab(NAME)
     if not os.environ.get("KEEP_LAB"):
@@ -52,8 +53,8 @@ def lab(cluster: Lab) -> Lab:
 
 
 def applications_work(lab: Lab) -> bool:
-    pods = lab.workload.get("pods", "-l", "app in (driver, web, queue)")
-    return sum(holds(pod, "Ready") for pod in pods) == 9
+    pods = lab.workload.get("pods", "-l", "app in (agent, driver, web, queue)")
+    return sum(holds(pod, "Ready") for pod in pods) == 12
 
 
 def install(lab: Lab, **settings: object) -> None:
@@ -158,7 +159,9 @@ def test_commit_that_breaks_the_daemonset_costs_one_machine_and_is_reverted(lab:
         assert holds(lab.workload.get(f"node/{broken}"), "Ready")
         hold = f"default/driver does not work on the new Node; pod {pod['metadata']['name']} on Node {broken}"
         wait_for("the run names the pod", lambda: hold in run.output)
-        assert f"describe pod {pod['metadata']['name']}" in explain(lab)
+        advice = explain(lab)
+        assert f"describe pod {pod['metadata']['name']}" in advice
+        assert f"agent-{broken}" in advice
 
         # A run that keeps waiting would finish the revert without any command.
         assert lab.shell("capi-rollout stop").wait() == 0
