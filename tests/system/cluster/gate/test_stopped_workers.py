@@ -1,0 +1,38 @@
+"""A stop of the workers outlasts the runs that later changes of the control plane trigger."""
+
+import pytest
+
+from tests.system.cluster.gate.lab import CP, WEB, NewLab
+from tests.system.cluster.interrupted import triggered_run
+from tests.system.cluster.management import wait_for
+
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+
+
+def test_stopped_workers_stay_held_through_a_new_version_and_a_scaling_of_the_control_plane(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 3, WEB: 3}, triggered=True)
+    lab.finish(triggered_run(lab))
+    lab.commit(1, WEB)
+    run = lab.submit("workers")
+    lab.until(run, "a departure", lambda: lab.seen.departures)
+    lab.cli("stop")
+    run.ended()
+    wait_for("the first successor", lambda: lab.available(WEB, 1))
+    held = lab.machines(WEB)
+
+    lab.commit(1, CP)
+    print(triggered_run(lab).ended(900).message)
+    assert lab.available(CP, 1) == 3
+    lab.assert_held()
+    assert lab.machines(WEB) == held
+
+    lab.change(CP, {"replicas": 5})
+    print(triggered_run(lab).ended(900).message)
+    wait_for("five control-plane machines", lambda: lab.available(CP, 1) == 5, 300)
+    lab.assert_held()
+    assert lab.machines(WEB) == held
+    assert [grant.pool for grant in lab.seen.grants].count(WEB) == 1
+    assert "stopped" in lab.cli("status")
+
+    lab.finish(lab.submit("workers"))
+    assert lab.available(WEB, 1) == 3
