@@ -15,7 +15,7 @@ import yaml
 
 from ci.cluster.settings import NODE_IP
 from tests.system.cluster.crds import schemaless
-from tests.system.cluster.gate.lab import CLUSTER, CP
+from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
 from tests.system.cluster.gate.layout import Layout
 from tests.system.cluster.gate.provision import without_installation
 from tests.system.cluster.management import Management, Object
@@ -29,6 +29,8 @@ SIDERO_KINDS = (
 )
 RACK = "lab.talos/rack"
 """The label that ties a cluster-scoped object to the namespace of its test."""
+QUICK_REBOOT = {"reboot-seconds": "2"}
+QUICK_BIRTHS = json.dumps({"control-plane": QUICK_REBOOT, "workers": QUICK_REBOOT})
 BOOT_FILES = {"kernel": "http://boot.invalid/vmlinuz", "initrd": "http://boot.invalid/initramfs.xz"}
 
 
@@ -51,6 +53,24 @@ def homelab(management: Management, pools: dict[str, int], folder: Path) -> Iter
 
 def servers(management: Management, namespace: str) -> list[Object]:
     return management.list("servers", "", f"{RACK}={namespace}")
+
+
+@dataclass(frozen=True)
+class Host:
+    """What Cluster API knows of the host of a Machine."""
+
+    provider_id: str
+    node: str
+    address: str
+
+
+def hosts_of_machines(lab: Lab) -> dict[str, Host]:
+    hosts = {}
+    for machine in lab.seen.machines:
+        status = machine["status"]
+        (address,) = (row["address"] for row in status["addresses"] if row["type"] == "InternalIP")
+        hosts[machine["metadata"]["name"]] = Host(machine["spec"]["providerID"], status["nodeRef"]["name"], address)
+    return hosts
 
 
 def reboot_log(server: Object) -> list[Object]:
@@ -141,8 +161,7 @@ def _refer_to_sidero(body: Object) -> None:
     spec = body["spec"]
     if body["kind"] == "Cluster":
         spec["infrastructureRef"]["kind"] = "MetalCluster"
-        quick = {"reboot-seconds": "2"}
-        body["metadata"]["annotations"] = {"lab.talos/births": json.dumps({"control-plane": quick, "workers": quick})}
+        body["metadata"]["annotations"] = {"lab.talos/births": QUICK_BIRTHS}
     elif body["kind"] == "TalosControlPlane":
         template = {"apiVersion": INFRASTRUCTURE, "kind": "MetalMachineTemplate", "name": "control-plane"}
         spec["infrastructureTemplate"] |= template

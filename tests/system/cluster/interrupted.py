@@ -1,4 +1,4 @@
-"""The stop and the power cut of the homelab scenario. Both come while a Machine is being deleted."""
+"""What interrupts the homelab scenario: a bad release, and a stop or a power cut while a Machine is being deleted."""
 
 import json
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from guards.shared.naming import triggered_workflow_name
 from tests.support.release import Shell
 from tests.system.cluster.disturbed import cut_power
 from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
-from tests.system.cluster.homelab import reboot_log, servers
+from tests.system.cluster.homelab import QUICK_BIRTHS, QUICK_REBOOT, Host, hosts_of_machines, reboot_log, servers
 from tests.system.cluster.management import Run, wait_for
 from tests.system.cluster.trigger import pass_of_the_backstop
 
@@ -33,6 +33,33 @@ def rebooted(lab: Lab) -> list[str]:
     return [call["machine"] for server in servers(lab.management, lab.namespace) for call in reboot_log(server)]
 
 
+def revert_a_bad_release(shell: Shell, lab: Lab) -> dict[str, Host]:
+    """Commit a control plane whose machines start no static pods, and revert it once the run has named them.
+
+    Return the hosts of the broken machine and of its successor, among the others.
+    """
+    old = lab.machines(CP)
+    lab.plan_births(CP, QUICK_REBOOT | {"static-pods": "absent"})
+    lab.commit(1, CP)
+    run = triggered_run(lab)
+    lab.until(run, "a Ready successor", lambda: lab.available(CP, 1), 300)
+    (broken,) = set(lab.machines(CP)) - set(old)
+    hosts = hosts_of_machines(lab)
+    lab.printed(run, "kube-apiserver")
+    lab.assert_held(45)  # longer than the wait for healthy workloads
+    explained = shell("capi-rollout explain", lab.site.parent).stdout
+    assert "kube-apiserver" in explained
+    assert "revert" in explained
+    assert "workload/" not in explained  # no waiver for the control plane's components
+
+    lab.annotate("clusters", CLUSTER, "lab.talos/births", QUICK_BIRTHS)
+    lab.commit(0, CP)
+    lab.finish(triggered_run(lab))
+    assert [departure.machine for departure in lab.seen.departures] == [*set(old) - set(lab.machines(CP)), broken]
+    assert lab.available(CP, 0) == 3
+    return hosts | hosts_of_machines(lab)
+
+
 @contextmanager
 def first_deletion(lab: Lab, revision: int, *pools: str) -> Iterator[Run]:
     """Commit, and yield the triggered run once a control-plane Machine is deleting. It stays until the block ends."""
@@ -52,26 +79,26 @@ def first_deletion(lab: Lab, revision: int, *pools: str) -> Iterator[Run]:
 
 def stop_a_rollout(shell: Shell, lab: Lab, bus_namespace: str) -> None:
     """Stop a rollout of the control plane at its first machine, and later finish only that machine."""
-    folder = lab.site.parent
+    folder, departed, reboots = lab.site.parent, len(lab.seen.departures), rebooted(lab)
     with first_deletion(lab, 1, CP) as run:
         shell("capi-rollout stop", folder)
         assert run.ended().phase == "Failed"
-    (departure,) = lab.seen.departures
+    (departure,) = lab.seen.departures[departed:]
     wait_for("the end of the deletion", lambda: departure.machine not in lab.machines(CP))
     assert_stays_stopped(lab, bus_namespace)
-    assert rebooted(lab) == []
+    assert rebooted(lab) == reboots
     assert "--after-machine" in shell("capi-rollout explain", folder).stdout
 
     earlier = run_names(lab)
     shell("capi-rollout stop --after-machine", folder)
     (name,) = run_names(lab) - earlier
     assert Run(lab.management, name, lab.namespace).ended().phase == "Failed"  # two machines remain
-    assert rebooted(lab) == [departure.machine]
+    assert sorted(rebooted(lab)) == sorted([*reboots, departure.machine])
     assert (lab.available(CP, 1), lab.available(CP, 0)) == (1, 2)
 
     assert_stays_stopped(lab, bus_namespace)  # now only the stop holds the next machine
     assert "stopped" in shell("capi-rollout status", folder).stdout
-    assert [gone.machine for gone in lab.seen.departures] == [departure.machine]
+    assert [gone.machine for gone in lab.seen.departures[departed:]] == [departure.machine]
 
 
 def assert_stays_stopped(lab: Lab, bus_namespace: str) -> None:

@@ -26,8 +26,8 @@ from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.homelab import homelab, reboot_log, servers
-from tests.system.cluster.interrupted import commit_and_cut_power, stop_a_rollout, triggered_run
+from tests.system.cluster.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
+from tests.system.cluster.interrupted import commit_and_cut_power, revert_a_bad_release, stop_a_rollout, triggered_run
 from tests.system.cluster.management import ROOT, Management, Run, played_well
 from tests.system.cluster.stand_in import stand_in
 from workflows.init.image import parse_image_reference
@@ -121,6 +121,8 @@ def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
             connect_trigger(management, bus_namespace, nats)
             lab.finish(triggered_run(lab))
             user.shell(DRILL, gitops)
+
+            hosts |= revert_a_bad_release(user.shell, lab)
 
             lab.commit(1, WEB)  # only a change to the control plane starts a run
             lab.assert_held(5)
@@ -251,24 +253,6 @@ def follow(user: User, lab: Lab, run: Run) -> None:
         assert machine["metadata"]["name"] in report
     templates = lab.management.get("workflowtemplates", "capi-rollout-orchestrator", lab.namespace)["spec"]["templates"]
     assert {step["script"]["image"] for step in templates if "script" in step} == {user.image}
-
-
-@dataclass(frozen=True)
-class Host:
-    """What Cluster API knows of the host of a Machine."""
-
-    provider_id: str
-    node: str
-    address: str
-
-
-def hosts_of_machines(lab: Lab) -> dict[str, Host]:
-    hosts = {}
-    for machine in lab.seen.machines:
-        status = machine["status"]
-        (address,) = (row["address"] for row in status["addresses"] if row["type"] == "InternalIP")
-        hosts[machine["metadata"]["name"]] = Host(machine["spec"]["providerID"], status["nodeRef"]["name"], address)
-    return hosts
 
 
 def assert_replaced_one_by_one(lab: Lab, before: dict[str, Host]) -> None:

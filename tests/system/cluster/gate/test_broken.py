@@ -41,7 +41,8 @@ def test_bad_worker_commit_breaks_only_one_machine_and_a_later_commit_repairs_it
     assert_recovered(lab, WEB, revision, broken)
 
 
-@pytest.mark.parametrize("revision", [0, pytest.param(2, marks=pytest.mark.deep)], ids=["revert", "roll-forward"])
+@pytest.mark.deep
+@RECOVERIES
 def test_control_plane_recovers_from_a_broken_machine_that_joined_etcd(new_lab: NewLab, revision: int) -> None:
     def recover() -> tuple[Lab, str]:
         lab = new_lab({CP: 3})
