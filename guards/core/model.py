@@ -361,8 +361,8 @@ class Pool:
     """The latest time at which the spec may have changed. None if unknown."""
     pending_template_fingerprint: str = ""
     """What `template_fingerprint` becomes with the version of the pending upgrade. Empty if none is pending."""
-    control_plane_spec: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """For a control plane, fingerprints of the parts of its spec that outdate its machines, apart from `version`."""
+    spec_parts: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """Fingerprints of what a new machine is made from. `rolloutAfter` is no part of that: it only says when."""
 
     @property
     def kubectl_resource(self) -> str:

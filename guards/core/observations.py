@@ -175,7 +175,7 @@ def machine_spec(snapshot: Snapshot, pool: Pool) -> MachineSpec:
     ):
         # Cluster API will rewrite the pool without another commit, and may rotate its templates as it does.
         return {"version": topology.version}
-    parts = pool.control_plane_spec or {"template": pool.template_fingerprint}
+    parts = pool.spec_parts or {"template": pool.template_fingerprint}
     return {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
 
 

@@ -65,8 +65,8 @@ def build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects, 
         build_base_pool(control_plane, Scope.CONTROL_PLANE),
         unknown_state_reasons=(*objects.unknown_template_reasons, *assessment.unknown),
         version=state.version,
-        control_plane_spec={
-            "template": hash_json([infrastructure.kind_and_group, infrastructure.name, str(state.rollout_after)]),
+        spec_parts={
+            "template": hash_json([infrastructure.kind_and_group, infrastructure.name]),
             f"config/{control_plane.api_version}": state.config_hash,
         },
         health_problems=state.health_problems,

@@ -65,6 +65,12 @@ def kubeadm_config_hash(config: dict[str, Any]) -> str:
         for key in parents:
             parent = parent.get(key, {})
         parent.pop(name, None)
+
+    # Older releases store these defaults, and newer ones apply them only for the comparison.
+    spec.setdefault("format", "cloud-config")
+    for name in ("initConfiguration", "joinConfiguration"):
+        registration = spec.setdefault(name, {}).setdefault("nodeRegistration", {})
+        registration.setdefault("imagePullPolicy", "IfNotPresent")
     return hash_json(_without_empty_fields(spec))
 
 

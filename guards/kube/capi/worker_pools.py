@@ -70,6 +70,7 @@ def build_worker_pool(deployment: ParsedPool, owners: WorkerOwners, cluster_topo
         pending_template_fingerprint=pending_template,
         joins_with_kubeadm=deployment.template.bootstrap_ref.kind == KUBEADM.bootstrap_template.name,
         template_fingerprint=template_fingerprint(deployment.template, deployment.rollout_after),
+        spec_parts={"template": template_fingerprint(deployment.template, rollout_after=None)},
         blocked_reason=_why_blocked(deployment, sets),
     )
 

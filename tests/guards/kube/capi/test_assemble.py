@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.model import Snapshot
+from guards.core.observations import machine_spec
 from guards.kube.capi.assemble import assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
@@ -173,6 +174,21 @@ def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
     ahead = assemble_snapshot(found, NOW, timedelta(minutes=30))
     assert ahead.machines[0].outdated_reasons
     assert (ahead.taken_at, ahead.server_clock_offset) == (NOW, timedelta(minutes=30))
+
+
+def test_only_what_new_workers_are_made_from_is_their_spec() -> None:
+    def spec_of(md: dict[str, Any]) -> object:
+        snapshot = assemble_snapshot(rows(machine(), md=md), NOW)
+        return machine_spec(snapshot, snapshot.pools[1])
+
+    md = deployment()
+    md["spec"]["replicas"] = 7
+    md["spec"]["rollout"]["after"] = "2027-01-01T00:00:00Z"
+    md["spec"]["template"]["metadata"] = {"labels": {"rack": "b"}}
+    md["spec"]["template"]["spec"] |= {"minReadySeconds": 99, "deletion": {"nodeDrainTimeoutSeconds": 99}}
+    assert spec_of(md) == spec_of(deployment())
+    md["spec"]["template"]["spec"]["infrastructureRef"]["name"] = "other"
+    assert spec_of(md) != spec_of(deployment())
 
 
 def test_if_two_machine_sets_have_the_same_template_only_one_counts_as_up_to_date() -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from guards.core.explain.findings import report_gate_state
 from guards.core.gate.machines.attribution import find_unpermitted_removals
+from guards.core.observations import machine_spec
 from guards.core.rollout.decide import decide
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -69,6 +70,15 @@ def test_machines_created_before_the_rollout_after_time_become_outdated_once_tha
 ) -> None:
     lab.kcp["spec"] |= {"rollout": {"after": after}} if lab.api == "v1beta2" else {"rolloutAfter": after}
     assert outdated(lab) == names
+
+
+def test_edits_that_change_no_new_machine_are_no_new_spec(lab: Kubeadm) -> None:
+    before = lab.poll().snapshot
+    after = "2027-01-01T00:00:00Z"
+    lab.kcp["spec"] |= {"rollout": {"after": after}} if lab.api == "v1beta2" else {"rolloutAfter": after}
+    lab.kcp["spec"]["replicas"] = 5
+    edited = lab.poll().snapshot
+    assert machine_spec(edited, edited.pools[0]) == machine_spec(before, before.pools[0])
 
 
 def test_no_permit_is_granted_while_the_kubeadm_control_plane_conditions_describe_an_older_generation(
