@@ -16,13 +16,14 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (
     Ending,
+    Origin,
     RequestRecord,
     is_request_of_run,
     with_current_specs,
     with_ending,
     with_stop,
 )
-from guards.core.requests.admission import decline_unrequested_run
+from guards.core.requests.admission import decline_unrequested_run, refuse_run_of_older_workflow
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.requests.recording import record_admitted_run, record_declined_run
@@ -36,13 +37,13 @@ from guards.kube.argo.submissions import read_submission
 from guards.kube.argo.workflow import derive_run_result
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotFound
-from guards.kube.fields import creation_time, get_str, get_time
+from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import RecordUpdate, read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, AutomaticRuns, Parameters
-from guards.shared.naming import lease_name
+from guards.shared.naming import SUBMITTED_BY, WORKFLOW_SUBMITTER_PREFIX, lease_name
 from guards.shared.sentences import format_failure
 
 
@@ -58,18 +59,34 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
         return None
 
     submission = read_submission(workflow, parameters.tcp_generation)
+    submitter_created_at = None
+    if submission.origin is Origin.OWN_WORKFLOW:
+        submitter_created_at = _read_submitter_creation_time(cluster, parameters, workflow)
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
         record = with_missed_ending(cluster, parameters, record, last_run, poll.snapshot)
         result = decline_unrequested_run(poll, record, submission, last_run)
+        result = result or refuse_run_of_older_workflow(poll, record, submission, submitter_created_at)
         if result:
             return record_declined_run(poll, record, submission)
         return record_admitted_run(poll, record, submission)
 
     update_request_record(cluster, parameters, decide)
     return result
+
+
+def _read_submitter_creation_time(cluster: ManagementCluster, parameters: Parameters, run: Object) -> datetime | None:
+    """Return when the Workflow whose `rollout()` step has created this run was started, or None if there is none."""
+    submitter = get_annotation(run, SUBMITTED_BY) or ""
+    if not submitter.startswith(WORKFLOW_SUBMITTER_PREFIX):
+        return None
+    name = submitter.removeprefix(WORKFLOW_SUBMITTER_PREFIX)
+    try:
+        return creation_time(cluster.get(WORKFLOW, parameters.workflow_namespace, name))
+    except NotFound:
+        return None
 
 
 def with_missed_ending(

@@ -16,6 +16,7 @@ Two stored values show what has had a run. The `RequestRecord` has the latest re
 """
 
 from dataclasses import replace
+from datetime import datetime
 
 from guards.core.gate import commands
 from guards.core.last_run import LastRun
@@ -31,7 +32,7 @@ from guards.core.request_record import (
     known_generation,
 )
 from guards.core.requests.continuation import next_run_name
-from guards.core.requests.stops import describe_stop, is_all_work_stopped
+from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
@@ -134,6 +135,22 @@ def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecor
     if not is_outdated(poll.snapshot, control_plane):
         return f"no earlier run is recorded, and {control_plane} is up to date"
     return ""
+
+
+def refuse_run_of_older_workflow(
+    poll: Poll, record: RequestRecord, run: Submission, submitter_created_at: datetime | None
+) -> Result | None:
+    """Refuse a run that a user's Workflow has created after a stop, if that Workflow was started before the stop.
+
+    Nobody has asked for the rollout since: the Workflow has only reached this cluster's turn, or repeats its step.
+    """
+    if submitter_created_at is None or record.stopped_at is None:
+        return None
+    if not submitter_created_at <= record.stopped_at <= run.created_at:
+        return None
+    if not any(poll.parameters.covers(pool.scope) for pool in held_pools(poll, record)):
+        return None
+    return _refused_result(poll, "stopped", describe_stop(poll, record))
 
 
 def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | None:
