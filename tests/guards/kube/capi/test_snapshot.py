@@ -82,6 +82,7 @@ def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> N
             deleting_since=datetime(2026, 1, 1, 11, 0, tzinfo=UTC),
             deletion_message="DrainingNode",
             ready_status=Ready.FALSE,
+            bootstrap_config_name="w-1-config",
             ready_reason="NotReady",
             ready_since=CREATED,
             is_status_stale=False,
