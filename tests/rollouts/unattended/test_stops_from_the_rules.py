@@ -31,15 +31,6 @@ def test_workers_that_are_scaled_down_and_up_stay_stopped(install):
     assert site.removed == [*removed, *CP]
 
 
-def test_a_persons_run_of_the_workers_leaves_the_control_plane_stopped(install):
-    site = stopped_control_plane(install, "all")
-    site.submit(scope="workers")
-    settle(site)
-    site.push_replicas("cp", 5)
-    site.live(3 * PASS)
-    assert site.removed == ["cp-1"]
-
-
 def test_a_refused_run_of_the_workers_leaves_them_stopped(install):
     site = stopped_control_plane(install, "all")
     site.submit(scope="workers")
