@@ -6,8 +6,8 @@ A normal replacement fills its record in this order:
 2. Its removal begins (`removal_started_at`), and those inputs move to `departures_awaiting_hooks`.
 3. It disappears (`gone_at`). The new Machine appears (`successor_name`) and becomes available (`available_at`).
 4. The hooks, the soak time and the checks pass. Once any `workload_baseline` works again, the record is closed.
-5. A closed record with a baseline (`passed_at`) is kept while its successor is one of the last two. It is opened again
-   if that successor breaks.
+5. A closed record with a baseline (`passed_at`) is kept while its successor is one of the last two, overall or in an
+   unfinished pool. It is opened again if that successor breaks.
 """
 
 from collections.abc import Mapping

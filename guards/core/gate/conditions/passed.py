@@ -13,7 +13,7 @@ from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.comparisons import connect_cluster_remedy, latest_reading, latest_regressions
 from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.machines.roster import find_record_pool, is_departing
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement, ReplacementRecords
@@ -75,10 +75,17 @@ def with_passed_records(poll: Poll, records: ReplacementRecords, closed: Iterabl
             passed.append(replace(record, passed_at=now, restart_counts=reading.restart_counts))
 
     passed.sort(key=lambda record: (record.passed_at or now, record.name))
-    failing = [record for record in passed[:-WATCHED_SUCCESSORS] if latest_regressions(poll, record)]
+    recent = passed[-WATCHED_SUCCESSORS:]
+    # With a budget above one, a faster pool would otherwise push out the successors of a slower one.
+    for pool in poll.snapshot.pools:
+        if any(machine.outdated_reasons for machine in poll.snapshot.machines_in_pool(pool)):
+            recent += [record for record in passed if find_record_pool(poll, record) == pool][-WATCHED_SUCCESSORS:]
+
     is_finished = not open_names and not any(machine.outdated_reasons for machine in poll.snapshot.machines)
     kept = []
-    for record in (*failing, *passed[-WATCHED_SUCCESSORS:]):
+    for record in passed:
+        if record not in recent and not latest_regressions(poll, record):
+            continue
         until = record.watched_until or (now + WATCH_AFTER_ROLLOUT if is_finished else None)
         kept.append(replace(record, has_passed_checks=True, watched_until=until, wait_message=""))
     return replace(records, replacements=(*reopened, *records.replacements), passed=tuple(kept))
