@@ -144,7 +144,7 @@ def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Con
 
 def _check_static_pod(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield a regression if the static pod is absent from the successor, or does not work there."""
-    pods = static_pods_on(context.view, workload, context.successor.name)
+    pods = static_pods_on(context.view, workload, context.successor)
     if any(pod.is_healthy for pod in pods):
         return
     if not _expects_ready_pods(workload) and not _runs_on_a_peer(context, workload):

@@ -21,6 +21,7 @@ class NodeCapabilities:
     """The properties of a Node that decide which pods can be scheduled on it."""
 
     name: str
+    uid: str
     labels: Mapping[str, str]
     resource_names: frozenset[str]
     """The names of its extended resources and huge pages, such as `nvidia.com/gpu`."""
@@ -105,6 +106,7 @@ def read_node_capabilities(node: Object) -> NodeCapabilities:
     taints = get_list(node, "spec", "taints")
     return NodeCapabilities(
         name=require_str(node, "metadata", "name"),
+        uid=get_str(node, "metadata", "uid"),
         labels=get_metadata_map(node, "labels"),
         resource_names=frozenset(_special_resources(get_dict(node, "status", "allocatable"))),
         taints=tuple(f"{get_str(taint, 'key')}:{get_str(taint, 'effect')}" for taint in taints),

@@ -55,6 +55,8 @@ class Pod:
     owner_kind: str
     """Such as `ReplicaSet` or `Rollout.argoproj.io`. A pod without a controller is its own owner, of kind `Pod`."""
     owner_name: str
+    owner_uid: str
+    """For a mirror pod, the UID of the Node whose kubelet created it."""
     is_recreated_on_eviction: bool
     """Whether it is meant to keep running, and its owner creates another one after an eviction."""
     has_ended: bool
@@ -116,6 +118,7 @@ def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | N
         labels=get_metadata_map(pod, "labels"),
         owner_kind=owner_kind,
         owner_name=owner_name,
+        owner_uid=get_str(get_controller_ref(pod) or {}, "uid"),
         is_recreated_on_eviction=is_recreated,
         has_ended=has_ended,
         is_healthy=is_healthy,

@@ -48,10 +48,11 @@ def pods_of_controller_on(view: WorkloadView, controller: Controller, node: str)
     return [pod for pod in view.pods_on(node) if controller.owns(pod) and not pod.has_ended]
 
 
-def static_pods_on(view: WorkloadView, workload: Workload, node: str) -> list[Pod]:
-    """Return the mirror pod of a static pod on one Node, if there is one."""
+def static_pods_on(view: WorkloadView, workload: Workload, node: NodeCapabilities) -> list[Pod]:
+    """Return the mirror pod of a static pod on one Node, unless an earlier Node of that name has left it behind."""
     owner = (STATIC_POD, workload.namespace, workload.name)
-    return [pod for pod in view.pods_on(node) if (pod.owner_kind, pod.namespace, pod.owner_name) == owner]
+    pods = [pod for pod in view.pods_on(node.name) if (pod.owner_kind, pod.namespace, pod.owner_name) == owner]
+    return [pod for pod in pods if not node.uid or pod.owner_uid in ("", node.uid)]
 
 
 def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
