@@ -71,7 +71,7 @@ class Restarting(WithWorkloads, WithAnOperator):
     def slow(self, *names):
         """Let these successors take as long as a real replacement does."""
         for name in names:
-            self.plan(name, ready=5 * MINUTE)
+            self.plan(name, boot=5 * MINUTE)
 
     @property
     def passed(self):
