@@ -125,18 +125,21 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("spec", "status"),
+    ("spec", "statuses"),
     [
-        (strategic("machine: {time: {fresh: a}}", talosVersion="v1.13"), Status.UNKNOWN),
-        (strategic("machine: {install: {fresh: a, image: example.org/installer/0a:v1.99.0}}"), Status.UNKNOWN),
-        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.13"), Status.FAILED),
-        (operations(("test", "/cluster/clusterName", "homelab")), Status.SKIPPED),
+        (strategic("machine: {time: {fresh: a}}", talosVersion="v1.13"), [Status.UNKNOWN]),
+        (
+            strategic("machine: {install: {fresh: a, image: example.org/installer/0a:v1.99.0}}"),
+            [Status.SKIPPED, Status.UNKNOWN],  # the tables lack that version
+        ),
+        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.13"), [Status.FAILED]),
+        (operations(("test", "/cluster/clusterName", "homelab")), [Status.SKIPPED]),
     ],
 )
 def test_talos_config_precondition_fails_for_a_type_error_but_not_for_a_key_of_a_newer_talos_version(
-    real: Path, spec: Object, status: Status
+    real: Path, spec: Object, statuses: list[Status]
 ) -> None:
-    assert [each.status for each in evaluated(context(real, **spec))] == [status]
+    assert [each.status for each in evaluated(context(real, **spec))] == statuses
 
 
 @pytest.mark.thorough
@@ -190,7 +193,7 @@ def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_instal
     outcomes = evaluate_preconditions(
         simulation, parameters(), snapshot, applied=False
     ).probe_results.outcomes_by_probe[Probe.TALOSCTL]
-    assert {each.status for each in outcomes} == {Status.UNKNOWN}
+    assert {each.status for each in outcomes} == {Status.UNKNOWN, Status.SKIPPED}  # the provider is not seen
 
 
 @pytest.mark.thorough

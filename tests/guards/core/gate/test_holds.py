@@ -322,6 +322,7 @@ ROLLS = ("replacement", "MachineDeployment w is open and rolls")
 W1_FIRST = ("replacement", "the replacement of w-1 comes first")
 FAILED_TWICE = {"cp": DEGRADED, "w": DEGRADED, "records": [record("cp", "cp-1"), record("w", "w-1")], "canary": SOAK}
 UNLESS_W1 = "which may have the last copy of some data unless the storage of w-1 works"
+UNLESS_W1 += " (etcd must have its quorum without that machine)"
 REPLACEMENTS = {
     "failed-successors": ("cp", FAILED_TWICE, ("repair-after", "cp-1 may hold the last copy")),
     "other-successor-is-up-to-date": ("cp", FAILED_TWICE | {"w": "degraded old old"}, ("replacement", "w-1 is open")),

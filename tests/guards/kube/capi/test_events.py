@@ -120,5 +120,6 @@ def test_stalled_run_in_an_argo_workflow_creates_one_kubernetes_event(uid: str, 
     told = [record.body for record in world.records_of_kind("Event") if isinstance(record, StoredObject)]
     assert [(event["reason"], event["regarding"]["kind"]) for event in told] == [("RolloutWaits", "Cluster")] * events
     assert all(event["action"] == "Watch" for event in told)
-    waited = [line.split(None, 1)[1] for line in log.getvalue().splitlines() if "workers: waiting for" in line]
-    assert all(waited[-1] in event["note"] for event in told)
+    cause = "homelab-workers-1: DrainingNode: Drain not completed yet"
+    assert cause in log.getvalue()
+    assert all(cause in event["note"] for event in told)

@@ -11,7 +11,7 @@ import pytest
 from guards.core.model import Strategy
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
-from guards.kube.capi.fingerprints import talos_fingerprints
+from guards.kube.capi.fingerprints import hash_json, talos_fingerprints
 from guards.kube.capi.rows import (
     ParsedPool,
     parse_control_plane,
@@ -89,6 +89,7 @@ def test_parsing_a_machine_deployment_reads_its_replicas_strategy_template_and_p
 
 def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
     wire = control_plane()
+    config = talos_fingerprints(wire["spec"]["controlPlaneConfig"]["controlplane"])
     assert parse_control_plane(wire, "v1alpha3") == replace(
         SET,
         kind="TalosControlPlane",
@@ -102,7 +103,8 @@ def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
         control_plane_state=ControlPlaneState(
             version="v1.35.0",
             infrastructure=Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
-            config=talos_fingerprints(wire["spec"]["controlPlaneConfig"]["controlplane"]),
+            config=config,
+            config_hash=hash_json(config.hash_by_field),
         ),
     )
 

@@ -29,7 +29,7 @@ from guards.kube.lease.encoding import MAX_STATE_BYTES, encode_lease_state, fits
 from guards.kube.lease.parsing import parse_lease_state
 from guards.parameters import Scope
 from guards.shared.hooks import Phase
-from guards.shared.remedies import Purpose, Risk
+from guards.shared.remedies import Purpose, Risk, Start
 from guards.shared.stages import Stage
 from tests.support.core.builders import (
     CP,
@@ -69,7 +69,7 @@ def filled(hint: Any, number: int = 1) -> Any:
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
         Scope: WORKERS, LifecycleStage: LifecycleStage(1 + number % 2), Phase: list(Phase)[number % 4],
         Stage: list(Stage)[number % 8],
-        Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6],
+        Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6], Start: Start.MANUAL,
     }  # fmt: skip
     return plain[hint]
 
