@@ -61,6 +61,9 @@ class Session:
     def remediation_summary(self) -> str:
         return "1 reboot"
 
+    def with_start_advice(self, poll: Poll, result: Result) -> Result:
+        return result
+
     def finish(self, poll: Poll, result: Result) -> str:
         return f"told at {poll.now:%T}: {result.sentence}"
 
