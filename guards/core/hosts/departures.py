@@ -27,6 +27,7 @@ from guards.core.model import Machine
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Cause, Replacement
+from guards.parameters import Scope
 
 MAX_TRACKED_HOSTS = 20
 """The most hosts without a Machine that the Lease keeps. Hosts that nobody wipes would otherwise pile up."""
@@ -97,11 +98,28 @@ def _is_leaving_with_permit(poll: Poll, host: FreedHost, machine: Machine) -> bo
 def _has_vanished_with_permit(poll: Poll, host: FreedHost) -> bool:
     """Return whether a permit covered the departure of a Machine that was gone before any poll saw it leave."""
     record = find_host_replacement(poll, host)
-    if record is None or record.cause is not Cause.PERMIT:
+    if record is None:
         return False
-    if record.name != host.machine_name:
-        return False  # the removal of a successor reuses the record of its predecessor
-    return not _had_permits_lapsed(poll, host, record, left_at=poll.snapshot.server_time)
+    if record.name == host.machine_name:
+        had_permit = record.cause is Cause.PERMIT
+    else:
+        # The removal of a successor reuses the record of its predecessor, and so its cause.
+        had_permit = any(_is_successors_permit(poll, host, record, permit) for permit in gate_of(poll.snapshot).permits)
+    return had_permit and not _had_permits_lapsed(poll, host, record, left_at=poll.snapshot.server_time)
+
+
+def _is_successors_permit(poll: Poll, host: FreedHost, record: Replacement, permit: Permit) -> bool:
+    """Return whether the permit names the host's Machine, or was granted to its pool since that Machine was next."""
+    if permit.kind == MACHINE:
+        return permit.name == host.machine_name
+    if host.scope is not Scope.WORKERS or permit.granted_at is None:
+        return False
+    # Its own MachineSet may have been deleted with its last Machine.
+    for pool in poll.snapshot.pools:
+        is_of_pool = any(is_permit_for(permit, machine_set) for machine_set in pool.machine_sets)
+        if is_of_pool and pool is not find_record_pool(poll, record):
+            return False
+    return permit.granted_at >= host.stage_since.replace(microsecond=0)  # a permit has whole seconds
 
 
 def _had_permits_lapsed(poll: Poll, host: FreedHost, record: Replacement, left_at: datetime) -> bool:

@@ -72,11 +72,18 @@ def test_only_the_latest_twenty_freed_hosts_are_kept() -> None:
     assert hosts_of(departures.with_departures(poll_with(host(IN_USE, 1), *freed))) == [host(IN_USE, 1), *freed[1:]]
 
 
+SUCCESSOR = {"records": [replace(record("w"), name="w-9")]}
+FRESH = replace(permit("w-old", 2), granted_at=NOON)
 VANISHED = {
     "the record has the permit": ({}, True),
     "no record": ({"records": []}, False),
     "no permit": ({"records": [replace(record("w"), cause=Cause.UNPERMITTED)]}, False),
-    "the permit was its predecessor's": ({"records": [replace(record("w"), name="w-9")]}, False),
+    "the permit was its predecessor's": (SUCCESSOR, False),
+    "a permit names the successor": (SUCCESSOR | {"permits": [permit("w-0")]}, True),
+    "the successor's permit was revoked": (SUCCESSOR | {"permits": [permit("w-0", revoked=80)]}, False),
+    "a permit names another machine": (SUCCESSOR | {"permits": [permit("cp-1")]}, False),
+    "granted since the successor was next": (SUCCESSOR | {"permits": [FRESH]}, True),
+    "granted before the successor was next": (SUCCESSOR | {"permits": [replace(FRESH, granted_at=LONG_AGO)]}, False),
     "valid permit": ({"permits": [permit("w-0")]}, True),
     "just revoked": ({"permits": [permit("w-0", revoked=79)]}, True),
     "revoked": ({"permits": [permit("w-0", revoked=80)]}, False),
