@@ -51,7 +51,7 @@ class Lab:
                 parts.append(item)
         template = self.cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")
         settings = dict(read_installed_parameters(template, "default", "homelab"))
-        for name in ("siteValues", "syncPeriod"):  # the source of the others; an input of estimates
+        for name in ("siteValues", "syncPeriod", "automaticRuns"):  # their source; inputs of estimates and advice
             settings.pop(name, None)
         return parts, settings, [step["name"] for step in template["spec"]["templates"]]
 
