@@ -1,5 +1,6 @@
 # yaml-language-server: $schema=rollout.schema.json
-# An example config file. `capi-rollout export` generates overlay/ from it.
+# An example config file, with the safeguards of a new installation. `capi-rollout export` generates overlay/ from it.
+# The safeguards read the workload cluster, so run `capi-rollout connect` once, unless `install` has done that.
 
 argo:
   namespace: argo              # WorkflowTemplate, runs, Sensor and EventSource live here
@@ -9,7 +10,17 @@ image:                         # a placeholder; `capi-rollout install` writes th
   tag: "0.2.0"                 # after a change: export --image writes it into argo-workflows/kustomization.yaml
   # digest: sha256:…           # pin it in production
 
-enforce: true                  # hold each machine until a run permits its removal; false: runs only watch
+enforce: true                  # hold each machine until a run permits its removal; false, without `protect`: only watch
+protect: strict                # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
+tryHooks: true                 # prove that every hook can start before the first machine goes: docs/hooks.md
+preconditions:                 # verified before each permit: docs/checks.md#preconditions
+  references: true             # the referenced templates exist
+  localVolumes: true           # no machine has a node-local volume that `storage` does not cover; needs `connect`
+  allVolumes: true             # `storage` or `volumes` accounts for every bound volume: docs/storage.md
+  workloads: true              # what worked on a replaced Node works again before the next one goes; needs `connect`
+  hosts: true                  # each freed host comes back; one without a BMC needs `rebootFreed`, below
+  talosctl: {tag: v1.13.9}     # the Talos configuration is valid; `capi-rollout doctor` checks the tag
+  images: true                 # the images of a new machine exist; the pods must reach its installer image
 
 defaults:                      # for pools that do not set these keys
   version: v1.36.1             # Kubernetes
@@ -49,6 +60,11 @@ clusters:
       machines: MetalMachine
       templates: MetalMachineTemplate
 
+# Sidero cannot reboot a host without a BMC, so a run holds its machine. Either set `rebootFreed` and store a Talos
+# credential, or add `waive: [host-power]` to the preconditions and reboot the host when a run asks: docs/hosts.md
+hosts:
+  rebootFreed: false           # true: a run reboots the freed host, and Sidero erases all its disks
+
 remediation:
   enabled: false               # true: reboot, then delete a stuck machine, within maxRemediations
   talosSecret: capi-rollout-talos
@@ -61,6 +77,8 @@ events:
   enabled: true                # start a run when a TalosControlPlane changes
   eventBus: default
 
-backstop: false                # continue: resume interrupted rollouts, and notify of what waits
+# The backstop is off so that only the Sensor starts runs; `install` writes `continue` into a new file. Without it, a
+# lost event or an interrupted run leaves the rollout held until you `submit`, and no reminder is sent.
+backstop: false
 monitoring: false              # true: alerts and a dashboard, for the Prometheus Operator and Grafana
 secrets: []                    # *.sops.yaml files in overlay/management/argo-workflows, decrypted by ksops

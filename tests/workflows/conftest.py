@@ -1,4 +1,4 @@
-"""Fixtures for the example rollout.yaml and its exported manifests."""
+"""Fixtures for the example config without its safeguards, and its exported manifests."""
 
 from tests.support.export.fixtures import (  # noqa: F401 - the fixtures
     files,

@@ -18,6 +18,12 @@ data:
       end
       return {status = "Healthy", message = message}
     end
+    local held = {
+      ["default/homelab"] = {["*"] = true},
+    }
+    local function is_held(pools, name)
+      return pools and (pools[name] or pools["*"] and not pools["!" .. name])
+    end
     local result, status = check(), obj.status or {}
     local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
     for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
@@ -31,7 +37,7 @@ data:
     end
     local hint = hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]
     local paused = obj.spec.paused or (obj.metadata.annotations or {})["cluster.x-k8s.io/paused"]
-    if hint and not paused and (conditions.RollingOut == "True") then
+    if hint and not paused and (conditions.RollingOut == "True" or (status.replicas or 0) > (obj.spec.replicas or 1) and is_held(held[(obj.metadata.namespace or "") .. "/" .. (cluster or "")] or held.any, obj.metadata.name)) then
       result.message = result.message .. ". " .. hint
     end
     return result

@@ -5,6 +5,7 @@
 # workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.
 # `call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.
 # The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.
+# The talosctl image has no `cp`. `machineconfig patch` without a patch copies a file.
 apiVersion: argoproj.io/v1alpha1
 kind: WorkflowTemplate
 metadata:
@@ -86,7 +87,7 @@ spec:
     - name: repairMachines
       description: "Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge."
       value: ""
-  activeDeadlineSeconds: 900
+  activeDeadlineSeconds: 1500
   securityContext:
     fsGroup: 65532
     runAsGroup: 65532
@@ -108,12 +109,99 @@ spec:
   # The entrypoint.
   - name: all
     steps:
+    - - name: talosctl
+        template: trials
+        arguments: {parameters: [{name: call, value: "{{=toBase64(toJson(sprig.dict('talosctl', sprig.dict())))}}"}]}
     - - name: drill
         template: drill
     - - name: trials
         template: trials
         arguments: {parameters: [{name: call, value: "{{=steps['drill'].outputs?.parameters?.['call'] ?? ''}}"}]}
     failFast: false
+  # Tries what `call` names, before a machine depends on it. Fails if `verdict` does.
+  - name: trials
+    inputs: {parameters: [{name: call}]}
+    steps:
+    - - name: verdict
+        template: verdict
+        arguments: {parameters: [{name: call, value: "{{inputs.parameters.call}}"}]}
+      - name: try
+        template: try
+        arguments: {parameters: [{name: call, value: "{{inputs.parameters.call}}"}]}
+        continueOn: {failed: true, error: true}
+    failFast: false
+  # Waits for the trials, and explains each one that fails or cannot start.
+  - name: verdict
+    annotations: {workflows.argoproj.io/display-name: verdict}
+    inputs:
+      parameters:
+      - {name: call}
+      - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
+      - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
+      - {name: contract, value: "1"}
+      - {name: workflowName, value: "{{workflow.name}}"}
+      - {name: workflowNamespace, value: "{{workflow.namespace}}"}
+      - {name: workflowUid, value: "{{workflow.uid}}"}
+      - {name: trials, value: '[{"name":"talosctl","title":"talosctl sidecar","method":"sidecar","seconds":300}]'}
+      - {name: drill, value: "true"}
+    script:
+      command: [python, "-m", guards, verdict]
+      env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+      image: &verdict-image registry.example.org/capi-rollout/guards:0.2.0
+      imagePullPolicy: IfNotPresent
+      resources: &verdict-resources {limits: {memory: "256Mi"}, requests: {cpu: "50m", memory: "96Mi"}}
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      source: "{{inputs.parameters}}"
+      volumeMounts: [{name: tmp, mountPath: /tmp}]
+    outputs: {parameters: [{name: rows, valueFrom: {default: "[]", path: /tmp/outputs/rows}}]}
+    retryStrategy: &verdict-retryStrategy
+      backoff: {cap: "2m", duration: "5s", factor: "2", maxDuration: "8760h"}
+      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [0, -1, 69, 75, 128, 137, 143, 255]"
+      limit: "50"
+      retryPolicy: Always
+    volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
+    serviceAccountName: capi-rollout-drill
+    automountServiceAccountToken: true
+    daemon: false
+    timeout: "8760h"
+    activeDeadlineSeconds: "31536000"
+  # The trials, in parallel.
+  - name: try
+    inputs: {parameters: [{name: call}]}
+    dag:
+      failFast: false
+      tasks:
+      - name: talosctl
+        template: try-talosctl
+        when: "{{='talosctl' in fromJSON(inputs.parameters.call == '' ? '{}' : fromBase64(inputs.parameters.call))}}"
+  # Tries whether the talosctl sidecar starts.
+  - name: try-talosctl
+    script:
+      command: [python]
+      env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+      image: *verdict-image
+      imagePullPolicy: IfNotPresent
+      resources: *verdict-resources
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      source: pass
+      volumeMounts: [{name: tmp, mountPath: /tmp}, {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}]
+    volumes:
+    - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
+    sidecars: &try-talosctl-sidecars
+    - name: talosctl
+      image: ghcr.io/siderolabs/talosctl:v1.13.9
+      imagePullPolicy: IfNotPresent
+      command: [/talosctl, machineconfig, patch, /talosctl, "--output", /var/run/capi-rollout/talosctl/talosctl]
+      resources: {requests: {cpu: "10m", memory: "32Mi"}, limits: {memory: "512Mi"}}
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      volumeMounts: [{name: talosctl, mountPath: /var/run/capi-rollout/talosctl}]
+    serviceAccountName: capi-rollout-drill
+    automountServiceAccountToken: true
+    daemon: false
+    metadata: {labels: {capi-rollout/trial: talosctl}}
+    timeout: "300s"
+    activeDeadlineSeconds: 300
   # Evaluates the preconditions and checks, and sends a test notification.
   - name: drill
     annotations: {workflows.argoproj.io/display-name: drill}
@@ -146,6 +234,8 @@ spec:
             deadline: "48h"
           default/homelab:
             automaticRuns: trigger
+            preconditions: references,talosctl,hosts,images,localVolumes,workloads
+            allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers
       - {name: contract, value: "2"}
@@ -155,66 +245,26 @@ spec:
     script:
       command: [python, "-m", guards, drill]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: &drill-image registry.example.org/capi-rollout/guards:0.2.0
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: &drill-resources {limits: {memory: "256Mi"}, requests: {cpu: "50m", memory: "96Mi"}}
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts:
       - {name: tmp, mountPath: /tmp}
       - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
+      - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
     outputs:
       parameters:
       - {name: rows, valueFrom: {default: "[]", path: /tmp/outputs/rows}}
       - {name: call, valueFrom: {default: "", path: /tmp/outputs/call}}
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
-    retryStrategy: &drill-retryStrategy
-      backoff: {cap: "2m", duration: "5s", factor: "2", maxDuration: "8760h"}
-      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [0, -1, 69, 75, 128, 137, 143, 255]"
-      limit: "50"
-      retryPolicy: Always
+    retryStrategy: *verdict-retryStrategy
     volumes:
     - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
     - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
-    serviceAccountName: capi-rollout-drill
-    automountServiceAccountToken: true
-    daemon: false
-    timeout: "8760h"
-    activeDeadlineSeconds: "31536000"
-  # Tries what `call` names, before a machine depends on it. Fails if `verdict` does.
-  - name: trials
-    inputs: {parameters: [{name: call}]}
-    steps:
-    - - name: verdict
-        template: verdict
-        arguments: {parameters: [{name: call, value: "{{inputs.parameters.call}}"}]}
-    failFast: false
-  # Waits for the trials, and explains each one that fails or cannot start.
-  - name: verdict
-    annotations: {workflows.argoproj.io/display-name: verdict}
-    inputs:
-      parameters:
-      - {name: call}
-      - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
-      - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "1"}
-      - {name: workflowName, value: "{{workflow.name}}"}
-      - {name: workflowNamespace, value: "{{workflow.namespace}}"}
-      - {name: workflowUid, value: "{{workflow.uid}}"}
-      - {name: trials, value: "[]"}
-      - {name: drill, value: "true"}
-    script:
-      command: [python, "-m", guards, verdict]
-      env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: *drill-image
-      imagePullPolicy: IfNotPresent
-      resources: *drill-resources
-      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
-      source: "{{inputs.parameters}}"
-      volumeMounts: [{name: tmp, mountPath: /tmp}]
-    outputs: {parameters: [{name: rows, valueFrom: {default: "[]", path: /tmp/outputs/rows}}]}
-    retryStrategy: *drill-retryStrategy
-    volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
+    sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-drill
     automountServiceAccountToken: true
     daemon: false

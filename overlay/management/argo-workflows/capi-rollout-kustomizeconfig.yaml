@@ -3,3 +3,6 @@ images:
 - group: argoproj.io
   kind: WorkflowTemplate
   path: "spec/templates[]/script/image"
+- group: argoproj.io
+  kind: WorkflowTemplate
+  path: "spec/templates[]/sidecars[]/image"

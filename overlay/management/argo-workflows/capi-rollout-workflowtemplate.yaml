@@ -3,7 +3,9 @@
 # `-` runs in parallel. An alias such as *NAME-inputs repeats the `inputs` of NAME, marked with &NAME-inputs.
 # Limits of one year (8760h, 31536000), and fields that seem redundant, override the Argo controller's
 # workflowDefaults. `contract` is the version of a step's inputs; an image that lacks it refuses to run.
+# `call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.
 # The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.
+# The talosctl image has no `cp`. `machineconfig patch` without a patch copies a file.
 apiVersion: argoproj.io/v1alpha1
 kind: WorkflowTemplate
 metadata:
@@ -117,8 +119,13 @@ spec:
   # The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.
   - name: rollout
     steps:
+    - - name: talosctl
+        template: trials
+        arguments: {parameters: [{name: call, value: "{{=toBase64(toJson(sprig.dict('talosctl', sprig.dict())))}}"}]}
+        continueOn: {error: true, failed: true}
     - - name: preflight
         template: preflight
+        when: "'{{steps.talosctl.status}}' in ('Succeeded', 'Skipped')"
         continueOn: {error: true, failed: true}
     - - name: control-plane
         template: supervise-control-plane
@@ -144,6 +151,91 @@ spec:
     - - name: not-terminated
         template: not-terminated
     failFast: false
+  # Tries what `call` names, before a machine depends on it. Fails if `verdict` does.
+  - name: trials
+    inputs: {parameters: [{name: call}]}
+    steps:
+    - - name: verdict
+        template: verdict
+        arguments: {parameters: [{name: call, value: "{{inputs.parameters.call}}"}]}
+      - name: try
+        template: try
+        arguments: {parameters: [{name: call, value: "{{inputs.parameters.call}}"}]}
+        continueOn: {failed: true, error: true}
+    failFast: false
+  # Waits for the trials, and explains each one that fails or cannot start.
+  - name: verdict
+    annotations: {workflows.argoproj.io/display-name: verdict}
+    inputs:
+      parameters:
+      - {name: call}
+      - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
+      - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
+      - {name: contract, value: "1"}
+      - {name: workflowName, value: "{{workflow.name}}"}
+      - {name: workflowNamespace, value: "{{workflow.namespace}}"}
+      - {name: workflowUid, value: "{{workflow.uid}}"}
+      - {name: trials, value: '[{"name":"talosctl","title":"talosctl sidecar","method":"sidecar","seconds":300}]'}
+      - {name: drill, value: "false"}
+    script:
+      command: [python, "-m", guards, verdict]
+      env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+      image: &verdict-image registry.example.org/capi-rollout/guards:0.2.0
+      imagePullPolicy: IfNotPresent
+      resources: &verdict-resources {limits: {memory: "256Mi"}, requests: {cpu: "50m", memory: "96Mi"}}
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      source: "{{inputs.parameters}}"
+      volumeMounts: [{name: tmp, mountPath: /tmp}]
+    outputs: {parameters: [{name: rows, valueFrom: {default: "[]", path: /tmp/outputs/rows}}]}
+    metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
+    retryStrategy: &verdict-retryStrategy
+      backoff: {cap: "2m", duration: "5s", factor: "2", maxDuration: "8760h"}
+      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [0, -1, 69, 75, 128, 137, 143, 255]"
+      limit: "50"
+      retryPolicy: Always
+    volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
+    serviceAccountName: capi-rollout-runner
+    automountServiceAccountToken: true
+    daemon: false
+    timeout: "8760h"
+    activeDeadlineSeconds: "31536000"
+  # The trials, in parallel.
+  - name: try
+    inputs: {parameters: [{name: call}]}
+    dag:
+      failFast: false
+      tasks:
+      - name: talosctl
+        template: try-talosctl
+        when: "{{='talosctl' in fromJSON(inputs.parameters.call == '' ? '{}' : fromBase64(inputs.parameters.call))}}"
+  # Tries whether the talosctl sidecar starts.
+  - name: try-talosctl
+    script:
+      command: [python]
+      env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
+      image: *verdict-image
+      imagePullPolicy: IfNotPresent
+      resources: *verdict-resources
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      source: pass
+      volumeMounts: [{name: tmp, mountPath: /tmp}, {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}]
+    volumes:
+    - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
+    sidecars: &try-talosctl-sidecars
+    - name: talosctl
+      image: ghcr.io/siderolabs/talosctl:v1.13.9
+      imagePullPolicy: IfNotPresent
+      command: [/talosctl, machineconfig, patch, /talosctl, "--output", /var/run/capi-rollout/talosctl/talosctl]
+      resources: {requests: {cpu: "10m", memory: "32Mi"}, limits: {memory: "512Mi"}}
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+      volumeMounts: [{name: talosctl, mountPath: /var/run/capi-rollout/talosctl}]
+    serviceAccountName: capi-rollout-runner
+    automountServiceAccountToken: true
+    daemon: false
+    metadata: {labels: {capi-rollout/trial: talosctl}}
+    timeout: "300s"
+    activeDeadlineSeconds: 300
   # Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.
   - name: preflight
     annotations: {workflows.argoproj.io/display-name: preflight}
@@ -176,6 +268,8 @@ spec:
             deadline: "48h"
           default/homelab:
             automaticRuns: trigger
+            preconditions: references,talosctl,hosts,images,localVolumes,workloads
+            allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers
       - {name: contract, value: "2"}
@@ -185,14 +279,15 @@ spec:
     script:
       command: [python, "-m", guards, preflight]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: &preflight-image registry.example.org/capi-rollout/guards:0.2.0
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: &preflight-resources {limits: {memory: "256Mi"}, requests: {cpu: "50m", memory: "96Mi"}}
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts: &preflight-volumeMounts
       - {name: tmp, mountPath: /tmp}
       - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
+      - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
     outputs:
       parameters:
       - {name: decision, valueFrom: {default: unknown, path: /tmp/outputs/decision}}
@@ -205,14 +300,12 @@ spec:
           path: /tmp/outputs/timeline
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
-    retryStrategy: &preflight-retryStrategy
-      backoff: {cap: "2m", duration: "5s", factor: "2", maxDuration: "8760h"}
-      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [0, -1, 69, 75, 128, 137, 143, 255]"
-      limit: "50"
-      retryPolicy: Always
+    retryStrategy: *verdict-retryStrategy
     volumes: &preflight-volumes
     - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
     - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
+    sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false
@@ -237,9 +330,9 @@ spec:
     script:
       command: [python, "-m", guards, control-plane]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: *preflight-image
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: *preflight-resources
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts: *preflight-volumeMounts
@@ -251,8 +344,9 @@ spec:
         valueFrom: *timeline-valueFrom
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
-    retryStrategy: *preflight-retryStrategy
+    retryStrategy: *verdict-retryStrategy
     volumes: *preflight-volumes
+    sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false
@@ -373,9 +467,9 @@ spec:
     script: &next-script
       command: [python, "-m", guards, round]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: *preflight-image
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: *preflight-resources
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts: [{name: tmp, mountPath: /tmp}]
@@ -387,7 +481,7 @@ spec:
       - {name: stages, valueFrom: {default: "", path: /tmp/outputs/stages}}
       - {name: round, valueFrom: {default: "", path: /tmp/outputs/round}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
-    retryStrategy: *preflight-retryStrategy
+    retryStrategy: *verdict-retryStrategy
     volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
@@ -449,7 +543,7 @@ spec:
     script: *next-script
     outputs: {parameters: [{name: round, valueFrom: {default: "", path: /tmp/outputs/round}}]}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
-    retryStrategy: *preflight-retryStrategy
+    retryStrategy: *verdict-retryStrategy
     volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
@@ -475,16 +569,17 @@ spec:
     script:
       command: [python, "-m", guards, workers]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: *preflight-image
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: *preflight-resources
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts: *preflight-volumeMounts
     outputs: *control-plane-outputs
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
-    retryStrategy: *preflight-retryStrategy
+    retryStrategy: *verdict-retryStrategy
     volumes: *preflight-volumes
+    sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false
@@ -500,9 +595,9 @@ spec:
     script:
       command: [python, "-m", guards, report]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: *preflight-image
+      image: *verdict-image
       imagePullPolicy: IfNotPresent
-      resources: *preflight-resources
+      resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
       volumeMounts: [{name: tmp, mountPath: /tmp}]

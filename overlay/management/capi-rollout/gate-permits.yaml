@@ -6,7 +6,10 @@ metadata:
   labels:
     app.kubernetes.io/part-of: capi-rollout
     cluster.x-k8s.io/cluster-name: homelab
+    capi-rollout/protect: "1"
+    capi-rollout/strict: "1"
   annotations:
     argocd.argoproj.io/sync-wave: "-5"
     argocd.argoproj.io/sync-options: SkipDryRunOnMissingResource=true
+    capi-rollout/held-pools: "*"
   namespace: default

@@ -78,14 +78,6 @@ spec:
     expression: "object.spec.?replicas.orValue(0)"
   - name: desired
     expression: "object.metadata.?annotations[?'machinedeployment.clusters.x-k8s.io/desired-replicas'].orValue('')"
-  - name: removesWorker
-    expression: |-
-      // A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
-      // The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
-      variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
-      && variables.replicas < oldObject.spec.?replicas.orValue(0)
-      && (!variables.desired.matches('^[0-9]{1,10}$') || variables.replicas < int(variables.desired))
-      && object.metadata.?annotations[?'cluster.x-k8s.io/disable-machine-create'].orValue('') != 'true'
   - name: becomesCurrent
     expression: |-
       // A new MachineSet, or an old one whose revision rises because its template is current again.
@@ -154,6 +146,23 @@ spec:
       variables.pools.exists(pool, pool.startsWith({'homelab': 'TalosControlPlane/'}[?variables.cluster].orValue('/')))
       && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
       && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
+  - name: held
+    expression: |-
+      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
+        variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+          .exists(name, name in held || '*' in held && !(('!' + name) in held)))
+  - name: removesWorker
+    expression: |-
+      // A rollout takes a MachineSet below the deployment's desired replicas; plain scaling never does.
+      // The old MachineSets of an OnDelete deployment shrink only after a person has deleted a Machine.
+      variables.pools.exists(pool, pool.startsWith('MachineDeployment/'))
+      && variables.replicas < oldObject.spec.?replicas.orValue(0)
+      && (!variables.desired.matches('^[0-9]{1,10}$') || variables.replicas < int(variables.desired))
+      && object.metadata.?annotations[?'cluster.x-k8s.io/disable-machine-create'].orValue('') != 'true'
+      // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
+      || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
+      && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)
   validations:
   - expression: |-
       // A control-plane machine needs a permit to leave etcd or to start an in-place update.
@@ -215,3 +224,395 @@ spec:
     objectSelector:
       matchLabels:
         cluster.x-k8s.io/cluster-name: homelab
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: capi-rollout-protect.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-4"
+spec:
+  failurePolicy: Fail
+  paramKind:
+    apiVersion: capi-rollout.github.io/v1alpha1
+    kind: RolloutPermit
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: default
+      matchExpressions:
+      - key: capi-rollout/gate
+        operator: NotIn
+        values:
+        - disabled
+    objectSelector:
+      matchExpressions:
+      - key: cluster.x-k8s.io/cluster-name
+        operator: In
+        values:
+        - homelab
+    resourceRules:
+    - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - clusters
+      - machinedeployments
+      scope: Namespaced
+    - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - machinedeployments
+      - machinesets
+      scope: Namespaced
+    - apiGroups:
+      - controlplane.cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - taloscontrolplanes
+      - kubeadmcontrolplanes
+      scope: Namespaced
+    - apiGroups:
+      - controlplane.cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - taloscontrolplanes
+      - kubeadmcontrolplanes
+      scope: Namespaced
+    - apiGroups:
+      - capi-rollout.github.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - rolloutpermits/status
+      scope: Namespaced
+  matchConditions:
+  - name: protected
+    expression: "params.metadata.?labels[?'capi-rollout/protect'].hasValue()"
+  - name: not-deleting
+    expression: "!has(oldObject.metadata.deletionTimestamp)"
+  variables:
+  - name: cluster
+    expression: params.metadata.name.substring(13)
+  - name: budget
+    expression: "int(params.metadata.labels['capi-rollout/protect'])"
+  - name: overrides
+    expression: |-
+      // The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
+      params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))
+  - name: exempt
+    expression: "params.metadata.?annotations[?'capi-rollout/exempt'].orValue('').split(',')"
+  - name: pools
+    expression: |-
+      // The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
+      request.resource.resource in {'taloscontrolplanes': 'TalosControlPlane', 'kubeadmcontrolplanes': 'KubeadmControlPlane', 'machinedeployments': 'MachineDeployment'}
+      ? [{'taloscontrolplanes': 'TalosControlPlane', 'kubeadmcontrolplanes': 'KubeadmControlPlane', 'machinedeployments': 'MachineDeployment'}[request.resource.resource] + '/' + oldObject.metadata.name]
+      : oldObject.metadata.?ownerReferences.orValue([])
+        .filter(o, o.kind == 'MachineDeployment').map(o, o.kind + '/' + o.name)
+  - name: clusterOpen
+    expression: "('Cluster/' + variables.cluster) in variables.overrides"
+  - name: open
+    expression: |-
+      variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
+        || (pool.startsWith('MachineDeployment/') ? pool.replace('MachineDeployment/', 'workers/')
+          : 'control-plane') in variables.exempt)
+  - name: before
+    expression: "oldObject.?spec.?replicas.orValue(0)"
+  - name: after
+    expression: "object.?spec.?replicas.orValue(0)"
+  - name: machines
+    expression: |-
+      // Machines that are still being deleted count, so quick small steps add up.
+      oldObject.?status.?replicas.orValue(variables.before)
+  - name: entries
+    expression: "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])"
+  - name: settled
+    expression: |-
+      // The Cluster has no more workers than its topology lists. At v1beta1 the count is below status.v1beta2.
+      [oldObject.?status.?v1beta2.?workers.?replicas.orValue(oldObject.?status.?workers.?replicas.orValue(-1))]
+        .all(n, n >= 0 && n <= variables.entries.map(e, int(e.?replicas.orValue(0))).sum())
+  - name: openNames
+    expression: |-
+      // The open and exempt MachineDeployments, without the random suffix that the topology controller appends.
+      (variables.overrides.map(key, string(key).replace('MachineDeployment/', 'workers/')) + variables.exempt)
+        .filter(key, key.contains('-')).map(key, key.substring(0, key.lastIndexOf('-')))
+  - name: dropped
+    expression: |-
+      variables.entries
+        .filter(e, !object.?spec.?topology.?workers.?machineDeployments.orValue([]).exists(kept, kept.name == e.name))
+        .filter(e, e.?replicas.orValue(1) > 0 || !variables.settled)
+        .filter(e, !(('workers/' + variables.cluster + '-' + e.name) in variables.openNames))
+  - name: teardown
+    expression: |-
+      // Cluster API and Kubernetes delete what a deleted owner leaves.
+      request.userInfo.username.matches('^system:serviceaccount:.+:capi-manager$')
+      || request.userInfo.username in ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:serviceaccount:kube-system:namespace-controller']
+  - name: held
+    expression: |-
+      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
+        variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+          .exists(name, name in held || '*' in held && !(('!' + name) in held)))
+  - name: step
+    expression: "int(params.metadata.labels['capi-rollout/strict'])"
+  validations:
+  - expression: |-
+      // A held scale-down removes no more machines than a run can permit in one write.
+      request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
+      || variables.machines - variables.after <= variables.step || variables.open
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // A scale-down removes no more machines than the budget allows.
+      request.operation != 'UPDATE' || variables.after >= variables.before
+      || variables.machines - variables.after <= variables.budget || variables.open
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // A pool that has machines is deleted only with its Cluster, or by clusterctl move.
+      request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
+      || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
+    messageExpression: "'protected by capi-rollout: ' + string(request.kind.kind) + ' ' + string(oldObject.metadata.name) + ' has ' + string(variables.machines) + ' machine(s), and deleting it removes them all at once. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
+      request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0
+    messageExpression: "'protected by capi-rollout: removing ' + string(variables.dropped[0].name) + ' from the topology of Cluster ' + string(variables.cluster) + ' deletes all its machines at once. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool $(kubectl -n default get machinedeployments.cluster.x-k8s.io -l cluster.x-k8s.io/cluster-name=' + string(variables.cluster) + ',topology.cluster.x-k8s.io/deployment-name=' + string(variables.dropped[0].name) + ' -o name | cut -d/ -f2) --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: "request.kind.kind != 'RolloutPermit' || object.?status.?message.orValue('') != 'capi-rollout protection probe'"
+    message: capi-rollout protection probe rejected. An override that expires lifts no protection.
+    reason: Invalid
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: capi-rollout-protect-scale.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-4"
+spec:
+  failurePolicy: Fail
+  paramKind:
+    apiVersion: capi-rollout.github.io/v1alpha1
+    kind: RolloutPermit
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: default
+      matchExpressions:
+      - key: capi-rollout/gate
+        operator: NotIn
+        values:
+        - disabled
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - controlplane.cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - taloscontrolplanes/scale
+      scope: Namespaced
+    - apiGroups:
+      - controlplane.cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - kubeadmcontrolplanes/scale
+      scope: Namespaced
+    - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - UPDATE
+      resources:
+      - machinedeployments/scale
+      scope: Namespaced
+  matchConditions:
+  - name: protected
+    expression: "params.metadata.?labels[?'capi-rollout/protect'].hasValue()"
+  - name: same-cluster
+    expression: "('cluster.x-k8s.io/cluster-name=' + params.metadata.name.substring(13)) in oldObject.?status.?selector.orValue('').split(',')"
+  variables:
+  - name: cluster
+    expression: params.metadata.name.substring(13)
+  - name: budget
+    expression: "int(params.metadata.labels['capi-rollout/protect'])"
+  - name: overrides
+    expression: |-
+      // The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
+      params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))
+  - name: exempt
+    expression: "params.metadata.?annotations[?'capi-rollout/exempt'].orValue('').split(',')"
+  - name: pools
+    expression: |-
+      // The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
+      request.resource.resource in {'taloscontrolplanes': 'TalosControlPlane', 'kubeadmcontrolplanes': 'KubeadmControlPlane', 'machinedeployments': 'MachineDeployment'}
+      ? [{'taloscontrolplanes': 'TalosControlPlane', 'kubeadmcontrolplanes': 'KubeadmControlPlane', 'machinedeployments': 'MachineDeployment'}[request.resource.resource] + '/' + oldObject.metadata.name]
+      : oldObject.metadata.?ownerReferences.orValue([])
+        .filter(o, o.kind == 'MachineDeployment').map(o, o.kind + '/' + o.name)
+  - name: clusterOpen
+    expression: "('Cluster/' + variables.cluster) in variables.overrides"
+  - name: open
+    expression: |-
+      variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
+        || (pool.startsWith('MachineDeployment/') ? pool.replace('MachineDeployment/', 'workers/')
+          : 'control-plane') in variables.exempt)
+  - name: before
+    expression: "oldObject.?spec.?replicas.orValue(0)"
+  - name: after
+    expression: "object.?spec.?replicas.orValue(0)"
+  - name: machines
+    expression: |-
+      // Machines that are still being deleted count, so quick small steps add up.
+      oldObject.?status.?replicas.orValue(variables.before)
+  - name: held
+    expression: |-
+      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
+        variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+          .exists(name, name in held || '*' in held && !(('!' + name) in held)))
+  - name: step
+    expression: "int(params.metadata.labels['capi-rollout/strict'])"
+  validations:
+  - expression: |-
+      // A held scale-down removes no more machines than a run can permit in one write.
+      request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
+      || variables.machines - variables.after <= variables.step || variables.open
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // A scale-down removes no more machines than the budget allows.
+      request.operation != 'UPDATE' || variables.after >= variables.before
+      || variables.machines - variables.after <= variables.budget || variables.open
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: capi-rollout-protect-cluster.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-4"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: default
+      matchExpressions:
+      - key: capi-rollout/gate
+        operator: NotIn
+        values:
+        - disabled
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - clusters
+      scope: Namespaced
+  matchConditions:
+  - name: protected
+    expression: "oldObject.metadata.name in ['homelab'] && !has(oldObject.metadata.deletionTimestamp)"
+  variables:
+  - name: empty
+    expression: |-
+      // At v1beta1 the counts are below status.v1beta2. A control plane without a count may have machines.
+      [oldObject.?status.?v1beta2.orValue(oldObject.?status.orValue({}))].all(status,
+        status.?workers.?replicas.orValue(0) == 0 && status.?controlPlane.?replicas.orValue(
+          oldObject.?spec.?controlPlaneRef.hasValue() || oldObject.?spec.?topology.hasValue() ? 1 : 0) == 0)
+  validations:
+  - expression: |-
+      variables.empty || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
+      || oldObject.metadata.?annotations[?'capi-rollout/allow-deletion'].orValue('') == oldObject.metadata.uid
+    messageExpression: "'protected by capi-rollout: deleting Cluster ' + oldObject.metadata.name + ' removes all its machines at once. To allow it: kubectl -n default annotate --overwrite clusters.cluster.x-k8s.io ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: capi-rollout-protect.default.homelab
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-3"
+spec:
+  policyName: capi-rollout-protect.default
+  validationActions:
+  - Deny
+  paramRef:
+    name: capi-rollout-homelab
+    namespace: default
+    parameterNotFoundAction: Deny
+  matchResources:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchLabels:
+        cluster.x-k8s.io/cluster-name: homelab
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: capi-rollout-protect-scale.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-3"
+spec:
+  policyName: capi-rollout-protect-scale.default
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: capi-rollout/protect
+        operator: Exists
+    namespace: default
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: capi-rollout-protect-cluster.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-3"
+spec:
+  policyName: capi-rollout-protect-cluster.default
+  validationActions:
+  - Deny

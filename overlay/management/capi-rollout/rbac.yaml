@@ -54,6 +54,12 @@ rules:
   - workflows
   verbs:
   - get
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - list
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -69,6 +75,107 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: capi-rollout-runner
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: capi-rollout-preconditions
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - bootstrap.cluster.x-k8s.io
+  resources:
+  - talosconfigtemplates
+  verbs:
+  - list
+- apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - metalmachinetemplates
+  verbs:
+  - list
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: capi-rollout-preconditions
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: capi-rollout-preconditions
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-runner
+  namespace: argo
+- kind: ServiceAccount
+  name: capi-rollout-drill
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: capi-rollout-preconditions.argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - metal.sidero.dev
+  resources:
+  - servers
+  - serverclasses
+  verbs:
+  - list
+- apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - serverbindings
+  - metalmachines
+  verbs:
+  - list
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+- apiGroups:
+  - metal.sidero.dev
+  resources:
+  - environments
+  - serverclasses
+  verbs:
+  - list
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  resourceNames:
+  - cabpt-controller-manager
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: capi-rollout-preconditions.argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: capi-rollout-preconditions.argo
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-runner
+  namespace: argo
+- kind: ServiceAccount
+  name: capi-rollout-drill
   namespace: argo
 ---
 apiVersion: rbac.authorization.k8s.io/v1

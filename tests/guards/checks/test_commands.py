@@ -26,7 +26,7 @@ SECRET = "/api/v1/namespaces/argo/secrets/capi-rollout-kubeconfigs"
 
 
 def configure(check: dict) -> None:
-    site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+    site = yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
     Path("rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "checks": [{"name": "storage"} | check]}))
 
 
@@ -110,7 +110,7 @@ def test_rehearse_names_the_maintenance_windows_that_it_ignores(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+    site = yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
     Path("rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "windows": ["sat 22:00 1m"]}))
     assert "sat 22:00 1m" in json.loads(cli("rehearse", "--only", "homelab-workers", "-o", "json").stdout)["summary"]
 

@@ -168,7 +168,7 @@ def test_verify(tmp_path: Path, name: str) -> None:
 @pytest.mark.parametrize("name", POOLS)
 def test_export(tmp_path: Path, name: str) -> None:
     commit, cause = POOLS[name]
-    site = yaml.load((ROOT / "rollout.yaml").read_text(), yaml.CSafeLoader) | {"enforce": False}
+    site = yaml.load((ROOT / "tests/support/defaults/rollout.yaml").read_text(), yaml.CSafeLoader) | {"enforce": False}
     site["defaults"] = {"version": commit.get("version", "v1.33.4"), "talosVersion": commit.get("talos", "v1.12")}
     site["clusters"][0]["workers"][0]["strategicPatches"] = commit.get("patches", [])
     path = tmp_path / "rollout.yaml"

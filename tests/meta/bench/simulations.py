@@ -8,7 +8,7 @@ from workflows import Hook, Site, Storage, simulate
 
 
 def simulations(sizes: Sizes) -> Iterator[Row]:
-    plain = Site.load(Path(__file__).parents[3] / "rollout.yaml")
+    plain = Site.load(Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml")
     hooked = plain.with_hooks(after_machine=[Hook(name="smoke-test", container={"image": "smoke-test:1"})])
     with_rook = hooked.model_copy(update={"storage": (Storage(kind="rook", disks="wiped"),)})
     simulate(plain, changed=[])  # warm up the imports

@@ -16,7 +16,7 @@ HOOK = (ROOT / "examples/hooks/etcd_snapshot.py").read_text(encoding="utf-8")
 
 @pytest.mark.thorough
 def test_export_includes_the_hook_and_its_claim(tmp_path: Path) -> None:
-    (tmp_path / "rollout.yaml").write_text((ROOT / "rollout.yaml").read_text() + CONFIG)
+    (tmp_path / "rollout.yaml").write_text((ROOT / "tests/support/defaults/rollout.yaml").read_text() + CONFIG)
     (tmp_path / "hooks").mkdir()
     (tmp_path / "hooks/etcd_snapshot.py").write_text(HOOK)
 

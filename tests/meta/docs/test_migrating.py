@@ -19,7 +19,7 @@ TEMPLATE = "argo-workflows/capi-rollout-workflowtemplate.yaml"
 @pytest.fixture(scope="module")
 def exported(tmp_path_factory: pytest.TempPathFactory) -> Path:
     root = tmp_path_factory.mktemp("export")
-    export(ROOT / "rollout.yaml", root)
+    export(ROOT / "tests/support/defaults/rollout.yaml", root)
     return root / "overlay/management"
 
 

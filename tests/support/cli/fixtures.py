@@ -36,7 +36,7 @@ def cluster() -> Iterator[Cluster]:
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a working directory that holds only the config file, and clear any default kubeconfig."""
-    shutil.copy(ROOT / "rollout.yaml", tmp_path)
+    shutil.copy(ROOT / "tests/support/defaults/rollout.yaml", tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("KUBECONFIG", raising=False)

@@ -1,5 +1,5 @@
-"""Fixtures for the example rollout.yaml, the manifests generated from it, and the third-party programs that validate
-them.
+"""Fixtures for the example config without its safeguards, the manifests generated from it, and the third-party
+programs that validate them.
 """
 
 import os
@@ -28,7 +28,7 @@ def repository() -> Path:
 
 @pytest.fixture(scope="session")
 def site() -> Site:
-    return load(REPOSITORY / "rollout.yaml")
+    return load(REPOSITORY / "tests/support/defaults/rollout.yaml")
 
 
 @pytest.fixture(scope="session")

@@ -14,7 +14,7 @@ from workflows.plan.files import analyze_git_range
 from workflows.plan.range_analysis import RangeAnalysis
 from workflows.site import load
 
-SITE = load(ROOT / "rollout.yaml")
+SITE = load(ROOT / "tests/support/defaults/rollout.yaml")
 GATED = f"{CLUSTER}---\n{yaml.safe_dump_all(build_gate_files(SITE)[POLICY_FILE])}"
 
 

@@ -90,7 +90,9 @@ class Management:
             "PYTHONPATH": str(ROOT),
         }
 
-    def run(self, *command: str, stdin: str | None = None, check: bool = True) -> subprocess.CompletedProcess[str]:
+    def run(
+        self, *command: str, stdin: str | None = None, check: bool = True, cwd: Path = ROOT
+    ) -> subprocess.CompletedProcess[str]:
         """Run a program with KUBECONFIG pointing to this cluster."""
         done = subprocess.run(
             command,
@@ -99,7 +101,7 @@ class Management:
             capture_output=True,
             text=True,
             check=False,
-            cwd=ROOT,
+            cwd=cwd,
             timeout=LONGEST,
         )
         assert not check or done.returncode == 0, (
@@ -137,8 +139,8 @@ class Management:
     # our own command lines
 
     def workflows(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """Run `python -m workflows` without checking its exit code."""
-        return self.run(sys.executable, "-m", "workflows", *arguments, check=False)
+        """Run `python -m workflows` without checking its exit code. Without --site, it reads the defaults' config."""
+        return self.run(sys.executable, "-m", "workflows", *arguments, check=False, cwd=ROOT / "tests/support/defaults")
 
     def guards(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run `python -m guards` locally without checking its exit code."""

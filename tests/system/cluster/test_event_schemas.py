@@ -23,7 +23,7 @@ def test_exported_argo_events_objects_have_no_unknown_keys(kind: str, go_module:
     module = go_module(f"github.com/argoproj/argo-events@{pins()['ARGO_EVENTS_VERSION']}")
     definitions = strict(json.loads((module / "api/jsonschema/schema.json").read_text())["definitions"])
     schema = {"$ref": f"#/definitions/io.argoproj.events.v1alpha1.{kind}", "definitions": definitions}
-    config = load(ROOT / "rollout.yaml").model_dump(by_alias=True)
+    config = load(ROOT / "tests/support/defaults/rollout.yaml").model_dump(by_alias=True)
     config["clusters"] = [*config["clusters"], config["clusters"][0] | {"namespace": "lab", "overlay": None}]
     jetstream = {"version": "2.10.29", "volumeSize": "1Gi", "restricted": True}
     config["events"] = {"eventBus": {"name": "rollouts", "jetstream": jetstream}}

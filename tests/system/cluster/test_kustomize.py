@@ -51,7 +51,7 @@ def test_api_server_accepts_an_overlay_built_with_an_encrypted_secret(management
     def tool(name: str) -> str:
         return management.run("sh", "-c", f"command -v {name}").stdout.strip()
 
-    repository = encrypted(load(ROOT / "rollout.yaml"), tmp_path, tool)
+    repository = encrypted(load(ROOT / "tests/support/defaults/rollout.yaml"), tmp_path, tool)
     flags = ("--enable-alpha-plugins", "--enable-exec")
     done = repository.run(tool("kustomize"), "build", *flags, str(repository.overlay))
     assert (done.returncode, done.stderr) == (0, "")

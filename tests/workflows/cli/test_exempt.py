@@ -39,7 +39,7 @@ def exempt(lab: Enforced, pool: str) -> None:
 
 
 def write_site(folder: Path, **exempt: object) -> None:
-    site = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+    site = yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
     site["clusters"][0]["exempt"] = exempt
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
 

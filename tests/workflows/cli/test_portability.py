@@ -44,7 +44,7 @@ assert whoami()
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    installed = Installation(load(ROOT / "rollout.yaml"))
+    installed = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))
     yield installed
     installed.close()
 
@@ -53,7 +53,7 @@ def test_commands_need_no_linux_only_call(cluster: Installation, tmp_path: Path)
     commands = ("init", "export", "verify overlay", "plan", "status", "runs", "rehearse healthy")
     environment = {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(kubeconfig(tmp_path / "config", cluster.url))}
     done = subprocess.run(
-        [sys.executable, "-c", SESSION, *commands, f"doctor --site {ROOT}/rollout.yaml"],
+        [sys.executable, "-c", SESSION, *commands, f"doctor --site {ROOT}/tests/support/defaults/rollout.yaml"],
         cwd=tmp_path,
         env=environment | {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"},
         capture_output=True,

@@ -22,7 +22,7 @@ POLICY = "ValidatingAdmissionPolicy"
 
 
 def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
-    base = load(ROOT / "rollout.yaml").model_dump(by_alias=True, mode="json")
+    base = load(ROOT / "tests/support/defaults/rollout.yaml").model_dump(by_alias=True, mode="json")
     entry = {"name": "homelab", "infrastructure": base["clusters"][0]["infrastructure"]}
     listed = [entry | each for each in clusters or [{}]]
     (folder / "rollout.yaml").write_text(yaml.safe_dump({"image": base["image"], "clusters": listed, **keys}))

@@ -25,7 +25,7 @@ CONFIG_MAP = "workflow-controller-configmap"
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    installed = Installation(load(ROOT / "rollout.yaml"))
+    installed = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))
     yield installed
     installed.close()
 

@@ -29,7 +29,7 @@ from workflows.site import load
 
 TALOS = "/apis/controlplane.cluster.x-k8s.io"
 CONTROL_PLANES = f"{TALOS}/v1alpha3/namespaces/default/taloscontrolplanes"
-SITE = load(ROOT / "rollout.yaml")
+SITE = load(ROOT / "tests/support/defaults/rollout.yaml")
 NEXT_YEAR = datetime(2027, 1, 1, tzinfo=UTC)
 
 

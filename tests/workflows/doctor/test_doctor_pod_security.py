@@ -20,7 +20,7 @@ MET = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    installed = Installation(load(ROOT / "rollout.yaml"))
+    installed = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))
     yield installed
     installed.close()
 

@@ -50,7 +50,7 @@ def deployment(pod: Object, name: str = "manager", **metadata: object) -> Object
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    with closing(Installation(load(ROOT / "rollout.yaml"))) as installed:
+    with closing(Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))) as installed:
         installed.objects += [
             *map(control_plane_node, (1, 2, 3)),
             volume("local", local={"path": "/data"}, nodeAffinity={"required": terms("In", "cp-3")}),

@@ -22,7 +22,7 @@ CORE = "capi-controller-manager"
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    installed = Installation(load(ROOT / "rollout.yaml"))
+    installed = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))
     yield installed
     installed.close()
 

@@ -48,7 +48,7 @@ NAMED = "3 applications would stop abruptly: StatefulSet shop/db, Deployment sho
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    with closing(Installation(load(ROOT / "rollout.yaml"))) as installed:
+    with closing(Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))) as installed:
         yield installed
 
 
@@ -80,7 +80,7 @@ def test_unreadable_pods_are_no_pass(doctor: Run, cluster: Installation) -> None
 def test_plan_names_them_only_if_a_talos_control_plane_rolls(
     run: Run, folder: Path, provider: str, is_named: bool
 ) -> None:
-    with closing(Installation(load(ROOT / "rollout.yaml"), provider)) as cluster:
+    with closing(Installation(load(ROOT / "tests/support/defaults/rollout.yaml"), provider)) as cluster:
         cluster.objects += [*HARMLESS, *APPLICATIONS]
         config = kubeconfig(folder / "config", cluster.url)
 

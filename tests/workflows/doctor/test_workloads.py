@@ -19,7 +19,7 @@ pytestmark = pytest.mark.thorough
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    with closing(Installation(load(ROOT / "rollout.yaml"))) as installed:
+    with closing(Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))) as installed:
         yield installed
 
 

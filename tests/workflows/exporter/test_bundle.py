@@ -15,7 +15,7 @@ pytestmark = pytest.mark.thorough
 
 @pytest.fixture
 def bundled(repository: Path) -> Site:
-    return load(repository / "rollout.yaml").model_copy(update={"bundle": True})
+    return load(repository / "tests/support/defaults/rollout.yaml").model_copy(update={"bundle": True})
 
 
 def test_install_bundle_is_complete_and_applies_rollout_permits_before_admission_policy_bindings(

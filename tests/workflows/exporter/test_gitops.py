@@ -186,7 +186,7 @@ def test_applying_export_diff_with_git_equals_running_export(
 def test_export_diff_flag_prints_patch_that_git_can_apply(site: Site, gitops: Path, repository: Path) -> None:
     import sys
 
-    (gitops / "rollout.yaml").write_text((repository / "rollout.yaml").read_text())
+    (gitops / "rollout.yaml").write_text((repository / "tests/support/defaults/rollout.yaml").read_text())
     command = [sys.executable, "-m", "workflows", "export", "--site", "rollout.yaml", "--diff"]
     environment = {**os.environ, "PYTHONPATH": str(repository)}
     done = subprocess.run(command, cwd=gitops, env=environment, capture_output=True, text=True, check=False)

@@ -32,8 +32,8 @@ YOURS = (
 
 
 @pytest.mark.thorough
-def test_committed_overlay_matches_a_fresh_export(site: Site, repository: Path) -> None:
-    exported = export(site, repository, check=True)
+def test_committed_overlay_matches_a_fresh_export(repository: Path) -> None:
+    exported = export(repository / "rollout.yaml", repository, check=True)
 
     assert [change.diff() for change in exported.changes] == [], "stale: run `python -m workflows export`"
     assert (exported.todos, exported.notes) == ((), ())

@@ -28,7 +28,7 @@ FLAGS = ("init", "--cluster", "lab", "--machines", "v1beta2/DevMachine")
 
 @pytest.fixture
 def cluster() -> Iterator[Installation]:
-    installed = Installation(load(ROOT / "rollout.yaml"))
+    installed = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"))
     yield installed
     installed.close()
 

@@ -14,7 +14,7 @@ from workflows.site import load
 @pytest.fixture
 def cluster(folder: Path, monkeypatch: pytest.MonkeyPatch, request) -> Iterator[Installation]:  # noqa: F811
     """Yield a management cluster without the orchestrator. The working directory is empty."""
-    management = Installation(load(ROOT / "rollout.yaml"), getattr(request, "param", "talos"))
+    management = Installation(load(ROOT / "tests/support/defaults/rollout.yaml"), getattr(request, "param", "talos"))
     for item in list(management.objects):
         if item["metadata"].get("labels", {}).get("app.kubernetes.io/part-of") == "capi-rollout":
             management.objects.remove(item)

@@ -20,7 +20,11 @@ OF_THE_TRIGGER = {"capi-rollout-sensor", "capi-rollout-event-source"}
 
 
 def configured(folder: Path, **keys: object) -> Site:
-    content = yaml.safe_load((ROOT / "rollout.yaml").read_text()) | {"events": {"eventBus": BUS}} | keys
+    content = (
+        yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
+        | {"events": {"eventBus": BUS}}
+        | keys
+    )
     (folder / "rollout.yaml").write_text(yaml.safe_dump(content))
     return load(folder / "rollout.yaml")
 

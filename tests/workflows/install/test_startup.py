@@ -20,7 +20,7 @@ pytestmark = pytest.mark.thorough
 def test_install_waits_for_the_first_pod_of_the_run_that_its_trigger_starts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    site = load(ROOT / "rollout.yaml")
+    site = load(ROOT / "tests/support/defaults/rollout.yaml")
     with closing(Installation(site)) as management:
         container = management.the("Pod", "capi-homelab")["status"]["containerStatuses"][0]
         container["state"] = {"waiting": {"reason": "PodInitializing"}}

@@ -51,7 +51,7 @@ def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_work
 def test_example_script_that_adds_hooks_skips_them_with_a_warning_in_watch_mode(
     repository: Path, tmp_path: Path
 ) -> None:
-    site = yaml.safe_load((repository / "rollout.yaml").read_text()) | {"enforce": False}
+    site = yaml.safe_load((repository / "tests/support/defaults/rollout.yaml").read_text()) | {"enforce": False}
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site))
     command = [sys.executable, str(repository / "examples/own_steps.py")]
     environment = os.environ | {"PYTHONPATH": str(repository)}

@@ -18,7 +18,7 @@ from workflows.exporter.overlay import render_overlay
 from workflows.yamls.header import PROGRAM_EXPORT_NOTICE
 
 ROOT = Path(__file__).parents[3]
-EXAMPLE = Site.load(str(ROOT / "rollout.yaml"))
+EXAMPLE = Site.load(str(ROOT / "tests/support/defaults/rollout.yaml"))
 SITE = Site.model_validate(
     EXAMPLE.model_dump(by_alias=True)
     | {"backstop": True, "remediation": {"enabled": True}, "argo": {"artifacts": True, "instanceID": "blue"}}

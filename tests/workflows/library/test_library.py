@@ -19,7 +19,7 @@ ROOT = Path(__file__).parents[3]
 
 @pytest.fixture
 def site() -> Site:
-    return Site.load(ROOT / "rollout.yaml")
+    return Site.load(ROOT / "tests/support/defaults/rollout.yaml")
 
 
 def test_the_public_names_are_documented() -> None:
@@ -91,7 +91,7 @@ def test_submit_and_wait_functions_raise_a_usage_error_for_arguments_of_the_wron
 
 @pytest.mark.thorough
 def test_config_file_path_is_accepted_in_place_of_a_site_object(site: Site) -> None:
-    path = str(ROOT / "rollout.yaml")
+    path = str(ROOT / "tests/support/defaults/rollout.yaml")
     assert workflows.workflow_template(path) == workflows.workflow_template(site)
     assert workflows.trigger(path) == workflows.trigger(site)
     with pytest.raises(SiteError, match=r"none\.yaml"):

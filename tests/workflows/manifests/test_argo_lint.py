@@ -59,7 +59,7 @@ def test_argo_lint_fails_on_a_typo_in_exported_workflows(right: str, wrong: str,
 def test_argo_lint_accepts_a_workflow_template_that_limits_concurrent_clusters(
     waits: dict[str, Any], lint: Lint, tmp_path: Path
 ) -> None:
-    site = yaml.safe_load((Path(__file__).parents[3] / "rollout.yaml").read_text())
+    site = yaml.safe_load((Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml").read_text())
     (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "maxConcurrentClusters": 2} | waits))
     done = lint(yaml.safe_dump(build(tmp_path / "rollout.yaml")))
     assert done.returncode == 0, done.stdout + done.stderr

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("folder")]
 
 SITE = Path("rollout.yaml")
 EXPORTED = Path("overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml")
-EXAMPLE, RICH = ROOT / "rollout.yaml", ROOT / "tests/compat/enforced.yaml"
+EXAMPLE, RICH = ROOT / "tests/support/defaults/rollout.yaml", ROOT / "tests/compat/enforced.yaml"
 PROGRAM = """
 from hera.workflows import Container, Parameter, models as m
 from workflows import step
@@ -309,7 +309,7 @@ def test_doctor_expects_the_customized_template(customized: bool, run: Run) -> N
 
 @pytest.mark.parametrize("command", [("verify", "."), ("plan", "--git", "HEAD")], ids=" ".join)
 def test_commands_for_pull_requests_do_not_execute_the_file(command: tuple[str, ...], run: Run) -> None:
-    shutil.copytree(ROOT / "overlay", "overlay")
+    shutil.copytree(ROOT / "overlay/management/homelab", "overlay/management/homelab")
     configure("t.pod_priority_class_name = 'mine'")
     export(SITE, ".")
     committed(Path.cwd())

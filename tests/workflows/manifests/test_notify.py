@@ -63,7 +63,7 @@ def test_clusters_with_notifications_disabled_need_no_secret(telling: Site) -> N
 def test_unknown_receiver_in_the_config_file_raises_an_error_with_its_line_number(
     repository: Any, tmp_path: Any
 ) -> None:
-    text = (repository / "rollout.yaml").read_text()
+    text = (repository / "tests/support/defaults/rollout.yaml").read_text()
     (tmp_path / "rollout.yaml").write_text(f"{text}notify: {{receiver: ntfi}}\n")
     with pytest.raises(SiteError, match=rf":{len(text.splitlines()) + 1}: notify.receiver: .*one of nobody, ntfy"):
         load(tmp_path / "rollout.yaml")

@@ -63,8 +63,12 @@ def everything(tmp_path_factory: pytest.TempPathFactory) -> Any:
 # --- it can be reviewed ---
 
 
-def test_example_has_at_most_600_lines(repository: Path) -> None:
-    assert (repository / OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 600
+def test_example_has_at_most_700_lines(repository: Path) -> None:
+    assert (repository / OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 700
+
+
+def test_template_of_the_defaults_has_at_most_600_lines(template: dict[str, Any]) -> None:
+    assert format_workflow_template(template).count("\n") <= 600
 
 
 @pytest.mark.thorough

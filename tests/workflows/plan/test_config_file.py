@@ -13,7 +13,7 @@ from workflows.plan.files import analyze_git_range
 pytestmark = pytest.mark.thorough
 
 PATCH = '- machine:\n              sysctls:\n                vm.nr_hugepages: "1024"'
-CONFIG = (ROOT / "rollout.yaml").read_text().replace(PATCH, "- file: patches/pages.yaml")
+CONFIG = (ROOT / "tests/support/defaults/rollout.yaml").read_text().replace(PATCH, "- file: patches/pages.yaml")
 FILES = {"rollout.yaml": CONFIG, "patches/pages.yaml": "machine: {sysctls: {vm.nr_hugepages: '1024'}}\n"}
 EDITS = {
     "version": ("rollout.yaml", "version: v1.36.1", "version: v1.36.2"),

@@ -44,7 +44,7 @@ MISTAKES = {
 def written(repository: Path, tmp_path: Path) -> Any:
     def write(more: str) -> Path:
         path = tmp_path / "rollout.yaml"
-        path.write_text((repository / "rollout.yaml").read_text() + more)
+        path.write_text((repository / "tests/support/defaults/rollout.yaml").read_text() + more)
         return path
 
     return write

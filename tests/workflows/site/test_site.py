@@ -19,7 +19,7 @@ def refused(tmp_path: Path, repository: Path) -> Callable[[Callable[[Any], Any]]
     """Return a function that changes the example config, loads it, and returns the error without the file name."""
 
     def text(change: Callable[[Any], Any]) -> str:
-        document = yaml.safe_load((repository / "rollout.yaml").read_text())
+        document = yaml.safe_load((repository / "tests/support/defaults/rollout.yaml").read_text())
         change(document)
         path = tmp_path / "site.yaml"
         path.write_text(yaml.safe_dump(document))
@@ -182,7 +182,7 @@ def test_config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_a
 
 @pytest.mark.parametrize("group", ["infrastructure.cluster.x-k8s.io", "infrastructure.example.com", "infrastructure.x"])
 def test_config_validation_accepts_api_groups_that_start_with_infrastructure(group: str, repository: Path) -> None:
-    document = load(repository / "rollout.yaml").model_dump(by_alias=True)
+    document = load(repository / "tests/support/defaults/rollout.yaml").model_dump(by_alias=True)
     document["clusters"][0]["infrastructure"][0]["group"] = group
     assert [kind.group for kind in Site.model_validate(document).infrastructure_in("default")] == [group]
 
@@ -196,7 +196,7 @@ def test_api_resource_name_is_the_lowercase_plural_of_the_kind(kind: str, resour
 
 
 def test_infrastructure_key_in_the_config_accepts_a_single_entry_in_place_of_a_list(repository: Path) -> None:
-    document = load(repository / "rollout.yaml").model_dump(by_alias=True)
+    document = load(repository / "tests/support/defaults/rollout.yaml").model_dump(by_alias=True)
     listed = Site.model_validate(document)
     (document["clusters"][0]["infrastructure"],) = document["clusters"][0]["infrastructure"]
     assert Site.model_validate(document) == listed

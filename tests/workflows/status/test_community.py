@@ -31,7 +31,9 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
 @pytest.mark.thorough
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
 def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> None:
-    site = load(Path(__file__).parents[3] / "rollout.yaml").model_copy(update={"control_plane_provider": provider})
+    site = load(Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml").model_copy(
+        update={"control_plane_provider": provider}
+    )
     blueprint, _ = blueprint_from_site(site, site.clusters[0])
     rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))
     assert rehearsal.enforce is True

@@ -222,7 +222,7 @@ def test_workflow_creation_is_not_retried_after_a_503_that_leaves_its_outcome_un
 
 @pytest.mark.parametrize(("cluster", "warned"), [("homelab", False), ("homelb", True)])
 def test_a_cluster_that_the_config_file_does_not_list_gets_a_warning(run: Run, cluster: str, warned: bool) -> None:
-    example = Path(__file__).parents[3] / "rollout.yaml"
+    example = Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml"
     result = run("submit", "--dry-run=client", "--site", str(example), "--cluster", cluster)
     assert result.exit_code == 0
     assert ("did you mean homelab?" in result.stderr) == warned

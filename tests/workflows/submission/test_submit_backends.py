@@ -19,7 +19,7 @@ from workflows import MaybeSubmitted, RunError, RunResult, Site, StillRunning, h
 from workflows.submission.argo_server import service_from_environment
 
 TOKEN = "s3cret-t0ken"
-SITE = Site.load(ROOT / "rollout.yaml")
+SITE = Site.load(ROOT / "tests/support/defaults/rollout.yaml")
 
 
 class FakeArgoServer(FakeApi):
