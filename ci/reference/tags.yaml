@@ -294,6 +294,7 @@ last-run:
     `--acknowledge`.
 stopped:
   means: A person has stopped, terminated or deleted a run. Each pool stays held until it gets a new spec, or a person's run for it passes preflight.
+    Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:
   means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or it is up to date

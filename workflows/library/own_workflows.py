@@ -60,7 +60,12 @@ def rollout(
     """Add a step to the enclosing `Steps` or `DAG` that starts a run, waits, and succeeds only if the run did.
 
     It returns Hera's `Step` or `Task`, whose output parameters are `run`, `exit-code` and `findings`. It labels the
-    Workflow with `argo.instanceID`, and gives a `UserWarning` if the cluster can roll out before the step begins.
+    Workflow with `argo.instanceID`, and gives a `UserWarning` if the cluster can roll out before the step begins. That
+    warning can be missing if the cluster's name is an Argo expression.
+
+    `argo retry` follows the same run again, whereas `argo resubmit` starts a new one. So does each attempt of a
+    `retryStrategy` on the enclosing `Steps` or `DAG`. Under `templateReferencing: Strict`, put your steps into a
+    WorkflowTemplate, and submit a Workflow that refers to it.
 
     Args:
         site: The configuration, or the path of its file. It must list `submitter` under `serviceAccounts`.

@@ -71,7 +71,7 @@ class Argo(ConfigSection):
     """The `instanceID` of the workflow controller, if it has one. See docs/compatibility.md#argo-workflows."""
     deadline: Annotated[str, AfterValidator(_validate_deadline)] = RUN_DEADLINE
     """Maximum duration of a run, not counting time spent in queues or waiting for checks, soak times, approvals or
-    maintenance windows. See docs/compatibility.md#argo-workflows.
+    maintenance windows. See docs/scheduling.md#timeouts.
     """
     artifacts: bool = False
     """Store each run's report in Argo's artifact repository, which must be configured. See docs/compatibility.md."""

@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -78,8 +79,8 @@ def test_failed_rollout_shows_the_output_of_each_command() -> None:
     first, second = COMMAND.findall(page.read_text(encoding="utf-8"))
     homelab.git.commit(POOL, bad=(POOL, "never-ready"))
     homelab.cluster.advance(5)
-    for command in ("status", "explain"):
-        homelab.cluster.after(45 * MINUTE, homelab.type, f"capi-rollout {command} --cluster homelab")
+    homelab.cluster.after(45 * MINUTE, homelab.type, "capi-rollout status --cluster homelab")
+    homelab.cluster.after(45 * MINUTE, partial(homelab.type, paragraphs=2), "capi-rollout explain --cluster homelab")
     assert homelab.submit(first).exit == 4
     assert [list(departure.machines) for departure in homelab.history.departures] == [["workers-1"]]
 

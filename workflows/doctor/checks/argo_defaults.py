@@ -39,7 +39,7 @@ A WorkflowTemplate exported by an earlier release still inherits them from `work
 OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
 COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
 _ENDS_RUNS_ON_CHANGE = (
-    "is Secure, so a change of the WorkflowTemplate ends every active or suspended run as Error, without a report; "
+    "is Secure, so a change of the WorkflowTemplate freezes every active run, or ends it without a report; "
     "use Strict, or stop the runs before each sync (docs/compatibility.md)"
 )
 
