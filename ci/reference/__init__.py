@@ -7,7 +7,7 @@ import typer
 
 from ci.reference.commands import cli_reference
 from ci.reference.configuration import config_reference
-from ci.reference.examples import example_index
+from ci.reference.examples import ROOT, example_index
 from ci.reference.exit_codes import exit_code_table
 from ci.reference.python_api import python_api
 from ci.reference.tags import rule_reference
@@ -30,6 +30,16 @@ def cli(page: str) -> str:
     return _with_start(page, cli_reference(typer.main.get_command(app), exit_code_table()))
 
 
+def index(_page: str) -> str:
+    """Return docs/README.md, which a forge shows for the folder. It repeats the README's table of pages."""
+    section = (ROOT / "README.md").read_text(encoding="utf-8").partition("\n## Documentation\n")[2]
+    table = re.search(r"(?m)(^\|.*\n)+", section)
+    if table is None:
+        raise ValueError("README.md has no table under the heading Documentation")
+    source = "<!-- Generated from ../README.md by `python -m ci.reference`. -->"
+    return f"# Documentation\n\n{source}\n\n{table[0].replace('](docs/', '](')}"
+
+
 def _with_start(page: str, generated: str) -> str:
     return f"{generated}\n{page[page.index(END) :]}"
 
@@ -43,6 +53,7 @@ def _with_rows(page: str, header: str, catalogue: Mapping[str, str]) -> str:
 
 
 PAGES: dict[str, Callable[[str], str]] = {
+    "docs/README.md": index,
     "docs/rules.md": lambda _: rule_reference(),
     "docs/examples.md": lambda _: example_index(),
     "docs/hooks.md": hooks,
