@@ -77,9 +77,15 @@ class Workflow(Run):
 
     def _step(self, verb: str, world: Environment) -> Result:
         result = run_step(verb, world, self.parameters)
-        if result.exit is Exit.BUG and verb != "report":
+        if result.exit is Exit.BUG and verb != "report" and not self._has_outlived_the_workflow(result):
             self.cluster.oracle.found("bug", f"{self.name} {verb}: {result.sentence}")
         return result
+
+    def _has_outlived_the_workflow(self, result: Result) -> bool:
+        """Return whether the step rightly reports that its Workflow has failed. Its exit code is then also 1."""
+        workflow = self.cluster.find("Workflow", self.name)
+        has_failed = workflow is not None and workflow.body["status"]["phase"] == "Failed"
+        return has_failed and "Argo has ended this Workflow" in result.sentence
 
     def _control(self) -> None:
         self.execute()
