@@ -64,8 +64,17 @@ def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guar
     history = world.history
     texts = [each.text for each in (*history.log, *history.notices, *world.remedies())]
     assert set(re.findall(LETS_GO, "\n".join(texts))) == {successor.name}
-    world.take(next(each for each in world.explained() if "--machine" in each.command)).succeeded()
+    stays_stopped = (
+        not guard and way != "revert"
+    )  # the run that waited for the check was stopped, and a retry ends no stop
+    run = world.take(next(each for each in world.explained() if "--machine" in each.command))
     assert world.removed[len(before)] == successor.name
+    if stays_stopped:
+        run.refused("stopped")
+        assert len(world.removed) == len(before) + 1
+        assert "closed: replacement" in run.log
+        run = world.run("--acknowledge")
+    run.succeeded()
 
 
 def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():

@@ -29,7 +29,7 @@ from guards.core.gate.pool_plan import PoolGatePlan, is_any_unavailable
 from guards.core.poll import Poll
 from guards.core.rollout.rules.repair_obstacles import operator_needed_finding
 from guards.core.rollout.rules.retry_requests import find_impossible_retry
-from guards.core.rollout.rules.stopping import completed_stop_finding
+from guards.core.rollout.rules.stopping import completed_stop_finding, replacements_to_finish
 from guards.core.verdict import Finding
 from guards.parameters import BudgetScope, Scope
 from guards.shared.remedies import new_run_remedy
@@ -74,6 +74,9 @@ def _find_pool_blocker(poll: Poll, pool_plan: PoolGatePlan) -> Finding | None:
         return None
     if look_up_rule(pool_plan.blocking_finding.rule).ends_run_once_available and is_any_unavailable(poll):
         return None  # this rule lets the run finish the current replacement first
+    is_retry = bool(poll.parameters.repair_machines)
+    if pool_plan.blocking_finding.rule == "stopped" and is_retry and replacements_to_finish(poll):
+        return None  # a retry ends no stop, but it must not leave its own machine half replaced
 
     blocker = replace(pool_plan.blocking_finding, subject=str(pool_plan.pool))
     if blocker.rule == "new-run":
