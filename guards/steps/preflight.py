@@ -14,6 +14,7 @@ from functools import partial
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.no_effect import unknown_pool_findings, unused_waiver_findings
 from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
+from guards.core.gate.machines.last_copies import last_copy_names
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -31,7 +32,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
-from guards.kube.lease.requests import update_request_record
+from guards.kube.lease.requests import add_last_copies, update_request_record
 from guards.parameters import Parameters, Scope
 from guards.runner.gate_probe import gate_inactive_reason
 from guards.runner.poller import Poller
@@ -65,7 +66,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     uses_lease = has_lease(environment, parameters, poller, verbs=["get"])
     workflow_state = read_workflow_state(environment, parameters, poller)
     poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow_state), snapshot, parameters)
-    must_record_request = uses_lease and bool(parameters.workflow_uid)
+    can_record_request = uses_lease and bool(parameters.workflow_uid)
+    is_request_recorded = False
 
     while True:
         lease_state = LeaseState()
@@ -74,8 +76,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             lease_state, lease_holder = peek_lease(environment, parameters, poller)
 
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
-        if must_record_request and not lease_holder:
-            must_record_request = False
+        if can_record_request and not is_request_recorded and not lease_holder:
+            is_request_recorded = True
             if early_result := _record_request(environment, poller, poll, lease_state):
                 return early_result
             stop = read_earlier_stop(environment, parameters, poller)
@@ -86,8 +88,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         wait_reason = _reason_to_poll_again(poll, lease_state, result)
         if not wait_reason:
             result = _finish(environment, poll, result)
-            if result.decision in _PASSING_DECISIONS and uses_lease and parameters.workflow_uid:
+            if result.decision in _PASSING_DECISIONS and can_record_request:
                 _lift_stop(environment, poller, poll)
+            if result.exit is Exit.REFUSED and parameters.repair and is_request_recorded:
+                _record_last_copies(environment, poller, poll)
             return with_start_advice(environment.cluster, poll, result, lease_state)
 
         if cause := lost_visibility_failure(poll):
@@ -105,6 +109,15 @@ def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_
 def _lift_stop(environment: Environment, poller: Poller, poll: Poll) -> None:
     change = partial(record_passed_preflight, poll)
     poller.call_with_retries(lambda: update_request_record(environment.cluster, poll.parameters, change))
+
+
+def _record_last_copies(environment: Environment, poller: Poller, poll: Poll) -> None:
+    """Remember the machines that a refused repair run has found down together, as its first step would have.
+
+    Whether preflight or that step refuses depends only on how soon the Node Leases are read.
+    """
+    if names := last_copy_names(poll):
+        poller.call_with_retries(lambda: add_last_copies(environment.cluster, poll.parameters, names))
 
 
 def _decide(

@@ -3,16 +3,20 @@
 The record says what the last run was asked to do, and whether an operator has stopped it.
 
 The Lease's other annotations are written only by its holder. This one is also written by the `preflight` step, the
-`stop` command and the periodic backstop job. They change nothing else in the Lease, and its holder keeps the record.
+`stop` command and the periodic backstop job, and the holder keeps it. The only other change that is made without
+holding the Lease is that `preflight` adds last copies.
 """
 
+import json
 from collections.abc import Callable
 from contextlib import suppress
+from typing import TypeVar
 
 from guards.core.request_record import RequestRecord
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.fields import get_dict
+from guards.kube.lease.annotations import LAST_COPIES_KEY, load_annotation
 from guards.kube.lease.encoding import request_annotation
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.parsing import parse_request_record
@@ -23,6 +27,7 @@ from guards.shared.naming import lease_name
 MAX_ATTEMPTS = 8
 """How often a write is tried. It can conflict with any other writer, such as the holder renewing the Lease."""
 
+T = TypeVar("T")
 RecordUpdate = Callable[[RequestRecord], RequestRecord]
 
 
@@ -33,21 +38,40 @@ def read_request_record(cluster: ManagementCluster, parameters: Parameters) -> R
 
 def update_request_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     """Apply `change` to the stored record, and return the result. If the write conflicts, reread and try again."""
+    return _retry_conflicts(lambda: _change_record(cluster, parameters, change))
+
+
+def add_last_copies(cluster: ManagementCluster, parameters: Parameters, names: frozenset[str]) -> None:
+    """Add machines to those that may hold the last copy of some data."""
+
+    def add() -> None:
+        lease = _stored_or_new_lease(cluster, parameters)
+        stored = load_annotation(lease, LAST_COPIES_KEY, list[str]) or []
+        if not names.issubset(stored):
+            _annotate(cluster, parameters, lease, {LAST_COPIES_KEY: json.dumps(sorted(names.union(stored)))})
+
+    _retry_conflicts(add)
+
+
+def _retry_conflicts(write: Callable[[], T]) -> T:
     for _ in range(MAX_ATTEMPTS - 1):
         with suppress(Conflict):
-            return _change_once(cluster, parameters, change)
-    return _change_once(cluster, parameters, change)  # the last attempt lets a Conflict propagate
+            return write()
+    return write()  # the last attempt lets a Conflict propagate
 
 
-def _change_once(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
-    """Read, change and write the record, creating the Lease if necessary. Raise Conflict after a concurrent write."""
+def _change_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     lease = _stored_or_new_lease(cluster, parameters)
     old_record = _parse_record(lease)
     new_record = change(old_record)
-    if new_record == old_record:
-        return new_record
+    if new_record != old_record:
+        _annotate(cluster, parameters, lease, request_annotation(new_record))
+    return new_record
 
-    annotations = get_dict(lease, "metadata", "annotations") | request_annotation(new_record)
+
+def _annotate(cluster: ManagementCluster, parameters: Parameters, lease: Object, changed: Object) -> None:
+    """Write annotations, creating the Lease if necessary. Raise Conflict after a concurrent write."""
+    annotations = get_dict(lease, "metadata", "annotations") | changed
     metadata = lease["metadata"] | {"annotations": annotations}
     body = lease | {"metadata": metadata}
 
@@ -56,7 +80,6 @@ def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Rec
         cluster.update(LEASE, parameters.cluster_namespace, body)
     else:
         cluster.create(LEASE, parameters.cluster_namespace, body)
-    return new_record
 
 
 def _stored_or_new_lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
