@@ -314,7 +314,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="image",
-        requirement="a pod has run the step image",
+        requirement="a pod has run the step image, and no Node fails to execute it",
         inspect_command="kubectl get pods -A -o wide",
         evaluate=image.check_step_image,
         may_fail_during_startup=True,

@@ -1,10 +1,13 @@
-"""Check that the Nodes can pull the step image."""
+"""Check that the Nodes can pull and execute the step image."""
 
+import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.core.wording import join_truncated
+from guards.exits import Exit
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
-from guards.kube.fields import describe_object, get_list, get_str
+from guards.kube.fields import describe_object, get_dict, get_int, get_list, get_str, get_str_list
 from guards.kube.ports import Object
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
@@ -16,6 +19,27 @@ from workflows.site.installation import is_placeholder_image
 
 _PULL_SECRET_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
 _MAX_CONDITIONS_SHOWN = 1
+
+_CANNOT_EXECUTE_MESSAGE = re.compile(r"exec format error|no match for platform|no image found in .* for arch|\bexec: ")
+"""How the kernel, containerd, CRI-O and runc report an image of another architecture, or one without the program."""
+_CANNOT_EXECUTE_CODES = (64, 126, 127, 132)
+"""Argo's executor exits with 64 if it cannot start the command, a loader with 126 or 127, and SIGILL gives 132."""
+_NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun", "ContainerStatusUnknown")
+"""The reasons of a terminated container that may never have had a process."""
+_REBUILD = (
+    "build the image for every Node's architecture (docs/install.md), and push it under a new tag,\n"
+    "because Nodes keep the old one; set image.tag in rollout.yaml, then\n"
+    "capi-rollout export --image && capi-rollout install"
+)
+
+
+class _Container(NamedTuple):
+    """A container that runs the orchestrator's own code from the step image."""
+
+    pod: Object
+    state: Object
+    """Empty until the kubelet reports."""
+    is_init: bool
 
 
 def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -40,26 +64,36 @@ def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 
 def check_step_image(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that a pod has already run the step image. Only that proves that the Nodes can pull it."""
+    """Check that a pod has already run the step image. Only that proves that the Nodes can pull and execute it.
+
+    Nodes can differ in architecture and in what they have cached under a tag. So a failure to execute the image counts
+    until a later pod has run it on the same Node.
+    """
     images = _step_images(facts)
-    started_pods = []
-    waiting_pods = []
-    for pod in facts.list_objects(POD, facts.site.argo.namespace):
-        state = _container_state(pod, images)
-        if state is None:
-            continue
-        if "running" in state or "terminated" in state:
-            started_pods.append(pod)
-        else:
-            waiting_pods.append((pod, state))
+    pods = facts.list_objects(POD, facts.site.argo.namespace)
+    proven_node = None
+    unstarted_container = None
+    failure_by_node: dict[str, ResultRow] = {}
+    for pod in sorted(pods, key=lambda pod: get_str(pod, "metadata", "creationTimestamp")):
+        node = get_str(pod, "spec", "nodeName")
+        for container in _step_containers(pod, images):
+            if _cannot_execute(container):
+                cause = f"{describe_object(pod)}: {_describe_state(container.state)}"
+                failure_by_node[node] = failure_row(f"{' '.join(images)} cannot execute on {node}; {cause}", _REBUILD)
+                break
+            if _has_started(container.state):
+                failure_by_node.pop(node, None)
+                proven_node = node
+            else:
+                unstarted_container = container
 
     placeholders = [image for image in images if is_placeholder_image(image)]
-    if started_pods:
-        node = get_str(started_pods[-1], "spec", "nodeName")
-        yield good(f"{' '.join(images)}, ran on {node}")
-    elif waiting_pods:
-        last_pod, last_state = waiting_pods[-1]
-        yield _report_start_failure(last_pod, last_state)
+    if failure_by_node:
+        yield from failure_by_node.values()
+    elif proven_node is not None:
+        yield good(f"{' '.join(images)}, ran on {proven_node}")
+    elif unstarted_container:
+        yield _report_start_failure(unstarted_container)
     elif placeholders:
         fix = "set image in rollout.yaml, then capi-rollout export"
         yield warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
@@ -81,26 +115,59 @@ def _step_images(facts: DoctorFacts) -> list[str]:
     return sorted(images)
 
 
-def _container_state(pod: Object, images: list[str]) -> Object | None:
-    """Return the state of the container that runs one of `images`, or None. It is empty until the kubelet reports."""
-    statuses = get_list(pod, "status", "containerStatuses")
-    states = {get_str(status, "name"): status.get("state") for status in statuses}
-    for container in get_list(pod, "spec", "containers"):
-        if get_str(container, "image") in images:
-            return states.get(get_str(container, "name")) or {}
-    return None
+def _step_containers(pod: Object, images: list[str]) -> Iterator[_Container]:
+    """Yield the pod's containers that run our code from one of `images`, init containers first.
+
+    A hook may use the same image, but a mistake in its command says nothing about that image.
+    """
+    for field, status_field in (("initContainers", "initContainerStatuses"), ("containers", "containerStatuses")):
+        states = {get_str(each, "name"): get_dict(each, "state") for each in get_list(pod, "status", status_field)}
+        for container in get_list(pod, "spec", field):
+            command = get_str_list(container, "command")
+            # The image's default command, a step behind Argo's executor, or the init container of a hook's trial.
+            is_our_code = not command or "guards" in command or command[:2] == ("python", "-c")
+            if is_our_code and get_str(container, "image") in images:
+                yield _Container(pod, states.get(get_str(container, "name"), {}), is_init=field == "initContainers")
 
 
-def _report_start_failure(pod: Object, state: Object) -> ResultRow:
+def _cannot_execute(container: _Container) -> bool:
+    state = container.state
+    exit_code = get_int(state, "terminated", "exitCode")
+    if exit_code in tuple(Exit) and exit_code != Exit.BUG:
+        return False  # the step has run, and its message may quote another program's error
+    if _CANNOT_EXECUTE_MESSAGE.search(_describe_state(state)):
+        return True
+    if container.is_init and get_str(state, "terminated", "reason") == "Error" and exit_code in (1, 255):
+        return True  # Argo's executor does not start init containers, so only their log has the kernel's error
+    return exit_code in _CANNOT_EXECUTE_CODES
+
+
+def _has_started(state: Object) -> bool:
+    if "terminated" in state:
+        return get_str(state, "terminated", "reason") not in _NEVER_STARTED_REASONS
+    return "running" in state
+
+
+def _describe_state(state: Object) -> str:
+    """Return the reason and the message of a waiting or terminated container, or "" if it has neither."""
+    details = get_dict(state, "waiting") or get_dict(state, "terminated")
+    exit_code = get_int(details, "exitCode")
+    reason = f"exit code {exit_code}" if exit_code else get_str(details, "reason")
+    return ": ".join(filter(None, (reason, get_str(details, "message").strip())))
+
+
+def _report_start_failure(container: _Container) -> ResultRow:
     """Return the failure for a pod whose container has not started, with the cause that Kubernetes gives."""
+    pod = container.pod
     namespace = get_str(pod, "metadata", "namespace")
     command = f"kubectl -n {namespace} describe pod {get_str(pod, 'metadata', 'name')}"
 
-    reason = get_str(state, "waiting", "reason")
-    message = get_str(state, "waiting", "message")
-    if reason or message:
-        cause = f"{reason}: {message}"
-    else:
+    cause = _describe_state(container.state)
+    for status in get_list(pod, "status", "initContainerStatuses"):
+        if get_int(status, "state", "terminated", "exitCode") or get_str(status, "state", "waiting", "message"):
+            cause = f"init container {get_str(status, 'name')}: {_describe_state(get_dict(status, 'state'))}"
+            break
+    if not cause:
         # A pod that is not scheduled has only conditions.
         messages = [get_str(condition, "message") for condition in get_list(pod, "status", "conditions")]
         summary = join_truncated(filter(None, messages), _MAX_CONDITIONS_SHOWN)
