@@ -78,8 +78,8 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     ] = True,
     yes: YesOption = False,
 ) -> None:
-    """Install the orchestrator: write rollout.yaml, export and apply its manifests, connect the workload clusters,
-    shorten Cluster API's sync period, and check the result.
+    """Install the orchestrator: write rollout.yaml, export its manifests, connect the workload clusters, apply the
+    manifests, shorten Cluster API's sync period, and check the result.
 
     Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
     """

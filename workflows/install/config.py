@@ -28,9 +28,8 @@ from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
 NO_IMAGE_MESSAGE = """\
-this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one
-  docker build --platform linux/amd64 -f ci/image/Containerfile -t "$IMAGE" . && docker push "$IMAGE"
-and repeat this command with --image "$IMAGE". If the management cluster runs on Arm, build for linux/arm64"""
+this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one \
+for the architectures of the management cluster's Nodes (docs/install.md), and repeat this command with --image"""
 
 
 @dataclass(frozen=True, slots=True)
