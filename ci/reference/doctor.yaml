@@ -8,7 +8,7 @@ admission-gate:
 argo-defaults:
   means: No [setting of Argo's workflow controller](compatibility.md#argo-workflows) changes the result of a run, or deletes
     its records early.
-  do: Change the named setting in the controller's ConfigMap.
+  do: Change the named setting in the controller's ConfigMap, or in its Helm values.
 argo-events:
   means: Argo Events, which starts a run when a control plane changes, is ready and has a [supported version](install.md#requirements).
     A minor release that is newer than the tested one gets a warning.
@@ -75,8 +75,9 @@ hooks:
   means: The Secrets that your hooks use exist, and their PersistentVolumeClaims are bound.
   do: Create the named Secret or volume.
 image:
-  means: A pod has already run the orchestrator's image, which shows that the cluster can pull it.
-  do: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets.
+  means: A pod has already run the orchestrator's image, and no Node's latest pod has failed to execute it.
+  do: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets. If the image cannot execute, build it for every
+    Node's architecture, and give it a new tag.
 last-event:
   means: The latest change of each control plane has started a run.
   do: Read the Sensor's log, and submit the missing run.

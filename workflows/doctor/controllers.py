@@ -11,6 +11,8 @@ from workflows.holding.deployments import find_container, read_env_var, read_fla
 
 CONTROLLER_IMAGE = "workflow-controller"
 DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
+_TOP_LEVEL_HELM_VALUES = ("executor", "artifactRepository")
+"""The settings that Argo's Helm chart does not put under the value `controller`."""
 _TRUE_FLAG_VALUES = ("1", "t", "true")
 """The spellings of true that Go accepts for a boolean flag, in lower case."""
 
@@ -55,6 +57,15 @@ class ArgoController:
     def get_config_section(self, name: str) -> Object:
         """Return a setting that is a mapping; {} if it is absent."""
         return self._require_mapping(name, self.get_setting(name))
+
+    def format_edit_command(self, path: str) -> str:
+        """Return the command that edits the setting at `path`, with a comment that names its value in Argo's chart."""
+        namespace, name = config_map_of(self.deployment)
+        helm_value = path if path.startswith(_TOP_LEVEL_HELM_VALUES) else f"controller.{path}"
+        comment = f"with Helm, edit the value {helm_value}"
+        if "config" in get_str_dict(self.config_map, "data"):
+            comment = f"inside the key config, because a second key crashes the controller; {comment}"
+        return f"kubectl -n {namespace} edit configmap {name}  # {comment}"
 
     def _require_mapping(self, name: str, value: object) -> Object:
         if value is not None and not isinstance(value, dict):

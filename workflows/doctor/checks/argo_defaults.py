@@ -56,9 +56,10 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
     spec = get_dict(controller.get_config_section("workflowDefaults"), "spec")
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
 
-    edit = f"kubectl -n {namespace} edit configmap {name}"
-    effects = [*_find_controller_effects(controller), *find_default_effects(spec, template)]
-    setting_rows = [ResultRow(effect.severity, f"{effect.path} {effect.description}", edit) for effect in effects]
+    setting_rows = []
+    for effect in (*_find_controller_effects(controller), *find_default_effects(spec, template)):
+        message = f"{effect.path} {effect.description}"
+        setting_rows.append(ResultRow(effect.severity, message, controller.format_edit_command(effect.path)))
     environment_rows = list(_check_environment(controller))
     rows = [*_check_inherited_fields(spec, template), *setting_rows, *environment_rows]
 
@@ -91,14 +92,16 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
     metadata = controller.deployment["metadata"]
     # `kubectl set env ... NAME-` removes a variable.
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
+    with_helm = "# with Helm, edit the value controller.extraEnv"
     if controller.get_env_var(OFFLOAD_VARIABLE) == "true":
         yield failure_row(
-            f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails", f"{unset} {OFFLOAD_VARIABLE}-"
+            f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails",
+            f"{unset} {OFFLOAD_VARIABLE}-  {with_helm}",
         )
     if controller.get_env_var(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
         yield warning_row(
             f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported",
-            f"{unset} {COMPRESSION_VARIABLE}-",
+            f"{unset} {COMPRESSION_VARIABLE}-  {with_helm}",
         )
 
 

@@ -95,10 +95,8 @@ def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> I
             continue
 
         message = f"{label_text}, but {setting} {violations}"
-        fix = (
-            f"kubectl -n {namespace} edit configmap {config_map}  # or in the Helm values; "
-            f"executor: {json.dumps({'securityContext': restricted_container_context()})}"
-        )
+        executor = json.dumps({"securityContext": restricted_container_context()})
+        fix = f"{controller.format_edit_command('executor.securityContext')}; executor: {executor}"
         if not enforced:
             yield warning_row(f"{message}, so Argo's containers violate it", fix)
         elif get_dict(controller.get_config_section("workflowDefaults"), "spec").get("podSpecPatch"):
