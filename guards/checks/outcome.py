@@ -44,6 +44,10 @@ class UnusableCredential(Exception):
     """Raised if a health check's credential is missing or invalid. The message never quotes the credential."""
 
 
+class MissingKubeconfig(UnusableCredential):
+    """Raised if no kubeconfig is stored for the workload cluster. Unlike a failed read, that never ends by itself."""
+
+
 def summarize_failures(failing: list[str], total: int, noun: str) -> CheckOutcome:
     """Summarize failures, such as `2 of 40 Volume objects: a (...), b (...)`."""
     summary = ", ".join(failing[:MAX_NAMED_FAILURES])

@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 from guards.checks.credentials import SecretReader
 from guards.checks.kubeconfig import endpoint_from_kubeconfig
-from guards.checks.outcome import CHECK_LIMITS, UnusableCredential
+from guards.checks.outcome import CHECK_LIMITS, MissingKubeconfig, UnusableCredential
 from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
@@ -71,7 +71,7 @@ class WorkloadCluster:
                 advice = "`capi-rollout connect` stores it"
             else:
                 advice = "expected a read-only kubeconfig"
-            raise UnusableCredential(f"{origin} is missing; {advice}")
+            raise MissingKubeconfig(f"{origin} is missing; {advice}")
 
         with TemporaryDirectory() as folder:
             endpoint = endpoint_from_kubeconfig(kubeconfig, origin, Path(folder))

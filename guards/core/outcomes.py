@@ -42,6 +42,8 @@ class PreconditionOutcome:
     """Whether a SKIPPED precondition was in fact evaluated, with a result that is too uncertain to block."""
     remedies: tuple[Remedy, ...] = ()
     """How to remove the cause. The waiver is added later."""
+    lacks_kubeconfig: bool = False
+    """Whether the result is UNKNOWN because the cluster is not connected, which only an operator can change."""
 
 
 @dataclass(frozen=True, slots=True)

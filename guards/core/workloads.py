@@ -141,6 +141,7 @@ class BaselineReading:
     read_at: datetime
     baseline: WorkloadBaseline | None = None
     error: str = ""
+    lacks_kubeconfig: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ def failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, failure
         object_name=pool.name,
         message=text,
         remedies=remedies,
+        lacks_kubeconfig=failure.lacks_kubeconfig,
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from guards.checks.outcome import UnusableCredential
+from guards.checks.outcome import MissingKubeconfig, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.api.transport import TIMEOUT_FAILURE, ConnectionFailed
@@ -28,6 +28,7 @@ class FailedRead:
 
     cause: str
     is_timeout: bool = False
+    lacks_kubeconfig: bool = False
 
 
 def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | FailedRead:
@@ -39,6 +40,8 @@ def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Cl
     try:
         with workload.session(secret, max(0.0, deadline - time.monotonic())) as client:
             return read(client)
+    except MissingKubeconfig as error:
+        return FailedRead(str(error), lacks_kubeconfig=True)
     except (KubeError, OSError, UnusableCredential, ValueError) as error:
         if time.monotonic() >= deadline:
             cause = f"the workload cluster gave no result within {WORKLOAD_READ_SECONDS:.0f}s"
@@ -59,7 +62,8 @@ def failed_read_remedies(context: ProbeContext, failure: FailedRead) -> tuple[Re
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
     if failure.is_timeout:
         return timeout_remedies(failure)
-    return (safe_remedy("if access is missing, connect the cluster", connect_command_hint(context)),)
+    text = "connect the cluster" if failure.lacks_kubeconfig else "if access is missing, connect the cluster"
+    return (safe_remedy(text, connect_command_hint(context)),)
 
 
 def connect_command_hint(context: ProbeContext) -> str:

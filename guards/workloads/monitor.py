@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from guards.checks.credentials import SecretReader
 from guards.checks.heartbeats import describe_read_error
+from guards.checks.outcome import MissingKubeconfig
 from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
@@ -112,8 +113,8 @@ class WorkloadMonitor:
         policy = VolumePolicy.from_parameters(self.parameters)
         result = self._read(partial(_compare, comparison=comparison, policy=policy))
         now = self.clock.now()
-        if isinstance(result, str):
-            reading = ComparisonReading(read_at=now, same_result_since=now, error=result)
+        if isinstance(result, Exception):
+            reading = ComparisonReading(read_at=now, same_result_since=now, error=describe_read_error(result))
         else:
             regressions, restart_counts = result
             reading = ComparisonReading(
@@ -135,8 +136,9 @@ class WorkloadMonitor:
 
         result = self._read(partial(read_node_baseline, node_name=node))
         now = self.clock.now()
-        if isinstance(result, str):
-            reading = BaselineReading(read_at=now, error=result)
+        if isinstance(result, Exception):
+            lacks_kubeconfig = isinstance(result, MissingKubeconfig)
+            reading = BaselineReading(read_at=now, error=describe_read_error(result), lacks_kubeconfig=lacks_kubeconfig)
         else:
             reading = BaselineReading(read_at=now, baseline=result)
 
@@ -144,14 +146,14 @@ class WorkloadMonitor:
         if previous is None or _has_usability_changed(previous, reading):
             self.on_new_reading()
 
-    def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | str:
-        """Call `evaluate` with a fresh view of the cluster. Return its result, or an error message."""
+    def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
+        """Call `evaluate` with a fresh view of the cluster. Return its result, or the error."""
         try:
             with self.session_factory() as client:
                 server_time = self.clock.now() + self.clock.server_ahead()
                 return evaluate(WorkloadReader(client, server_time))
         except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
-            return describe_read_error(error)
+            return error
 
 
 def _compare(

@@ -110,3 +110,14 @@ def test_a_paused_pool_without_a_check_does_not_hold_an_earlier_config(monkeypat
     faults.pause(lab, "MachineDeployment", "b")
     lab.run(200, **ON)
     assert lab.removed == ["a-1"]
+
+
+def test_a_cluster_that_is_not_connected_pages_at_once_and_the_run_continues_after_connect(monkeypatch):
+    lab = Live("w", workers={"w": 1})
+    seen = []
+    lab.at(30, lambda: seen.append((list(lab.urgent), list(lab.grants))))
+    lab.at(60, lambda: with_volumes(monkeypatch))
+    lab.run(**ON).succeeded()
+    (((page,), grants),) = seen
+    assert "next: connect the cluster: capi-rollout connect --cluster homelab" in page.text
+    assert (grants, lab.removed) == ([], ["w-1"])

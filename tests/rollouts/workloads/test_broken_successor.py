@@ -4,7 +4,9 @@ import re
 
 import pytest
 
+from guards.checks.session import WorkloadCluster
 from guards.shared.naming import DELETE_MACHINE
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.simulator import faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal
@@ -150,3 +152,17 @@ def test_cause_outlasts_a_run_that_is_refused():
     run = lab.run()
     assert run.exit == 3
     assert_names_the_workload_and_the_revert(lab.explain(run))
+
+
+def test_cluster_that_is_not_connected_pages_at_once_and_one_that_is_unreachable_does_not():
+    unconnected, unreachable = WithWorkloads("w"), WithWorkloads("w")
+    unconnected.workload_session = lambda: WorkloadCluster("default", "homelab", lambda *_: None).session(
+        KUBECONFIGS_SECRET, 1
+    )
+    unreachable.readable = False
+    for lab in (unconnected, unreachable):
+        lab.run(60, scope="workers")
+        assert lab.grants == []
+    (page,) = unconnected.urgent
+    assert "capi-rollout connect --cluster homelab" in page.text
+    assert unreachable.urgent == []

@@ -34,8 +34,8 @@ MAX_LISTED_VOLUMES = 10
 def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait for each volume that this removal could destroy.
 
-    A failed precondition pages the operator at once. The exception is a storage precondition while another replacement
-    is open, because the storage may still be rebuilding its copies.
+    A failed precondition pages the operator at once, and so does a missing kubeconfig. The exception is a storage
+    precondition that fails while another replacement is open, because the storage may still be rebuilding its copies.
     """
     at_risk = exclude_in_place_updates(poll, pool, removal_candidates(poll, pool, removal))
     outcomes = find_wipe_blockers(poll, pool, at_risk)
@@ -65,7 +65,7 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, 
     remedies.append(_rerun_remedy(poll, outcome))
 
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]
-    is_urgent = has_failed and not may_end_by_itself
+    is_urgent = outcome.lacks_kubeconfig or (has_failed and not may_end_by_itself)
     key = f"{outcome.rule}/{outcome.object_name}"
     return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent, is_failed_read=not has_failed)
 

@@ -164,7 +164,13 @@ def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
             reason = f"{subject} cannot be read"
             connect = connect_cluster_remedy(poll)
             yield Wait(
-                "baseline", reason, detail=reading.error, key=machine.name, remedies=(connect,), is_failed_read=True
+                "baseline",
+                reason,
+                detail=reading.error,
+                key=machine.name,
+                remedies=(connect,),
+                urgent=reading.lacks_kubeconfig,
+                is_failed_read=True,
             )
         else:
             yield Wait("baseline", f"{subject} are being read", key=ROUTINE_WAIT_KEY)
