@@ -22,6 +22,7 @@ from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
     from workflows.exporter.files import Exported
+    from workflows.site import Site
 
 EXAMPLES = """\b
 examples:
@@ -59,7 +60,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     is_check_only = check or diff
     exported = export_files(config, site.parent, check=is_check_only, image=image, only=only)
     _print_changes(exported, output, diff=diff)
-    _print_notes(exported)
+    _print_notes(exported, config)
 
     is_out_of_date = exported.changes or exported.todos
     if is_check_only and is_out_of_date:
@@ -90,13 +91,17 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
     print_output(document, output, table=text, name=paths, verbatim=True)  # verbatim, because a diff must apply
 
 
-def _print_notes(exported: "Exported") -> None:
+def _print_notes(exported: "Exported", config: "Site") -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
+    from workflows.safeguards import describe_disabled_safeguards, describe_safeguard_needs
+
     for todo in exported.todos:
         print_message(todo.text().rstrip())
     for note in (*exported.notes, exported.validation, *exported.not_checked, exported.placeholder):
         if note:
             print_message(note)
+    for note in (*describe_safeguard_needs(config), *describe_disabled_safeguards(config)):
+        print_message(note)
 
 
 def _format_export_command(site: Path, only: str | None, image: bool) -> str:

@@ -22,6 +22,7 @@ from workflows.init import argo, config_file, found, image, register, text
 from workflows.init.storage import WorkloadAccess
 from workflows.install.steps import InstallStep
 from workflows.install.summary import summarize_config
+from workflows.safeguards import describe_disabled_safeguards
 from workflows.site import Image, Site
 from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.options import load_site
@@ -101,6 +102,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     facts = collect_stored_objects(client, site)
     notes: list[Note] = [f"{flags.config_path}: {line}" for line in summarize_config(facts)]
+    notes += describe_disabled_safeguards(site)
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.collect_notes([cluster])

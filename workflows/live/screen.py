@@ -17,6 +17,7 @@ from workflows.live.gate_status import GateStatus
 from workflows.live.insight import Insight, Level
 from workflows.live.progress import STEADY_PHASES, Phase
 from workflows.live.run import SuspendedFor
+from workflows.safeguards import format_disabled_safeguards
 from workflows.terminal.layout import format_table_rows, wrap_text
 from workflows.terminal.program import with_invoked_name
 
@@ -75,7 +76,7 @@ def _header(status: Status) -> Iterator[StyledLine]:
     if status.safeguards and status.safeguards.storage:
         yield f"storage: {', '.join(status.safeguards.storage)}", "dim"
     if status.safeguards and status.safeguards.off:
-        yield f"safeguards that are off: {', '.join(status.safeguards.off)}", "yellow"
+        yield format_disabled_safeguards(status.safeguards.off), "yellow"
 
 
 def _gate_label(gate: GateStatus) -> str:

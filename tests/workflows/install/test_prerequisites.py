@@ -202,3 +202,11 @@ def test_only_a_new_config_gets_the_wait_for_workloads(install):
     assert install("--no-apply", "--yes").exit_code == 0
     assert config.read_text() == earlier
     assert not load(config).preconditions.workloads
+
+
+def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_it_lacks(run, install):
+    run("init", *IMAGE)
+    assert "safeguards that are off" not in install("--no-apply").stderr
+    config = Path("rollout.yaml")
+    config.write_text(config.read_text().replace("workloads: true", "workloads: false"))
+    assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr

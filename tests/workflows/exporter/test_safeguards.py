@@ -1,0 +1,93 @@
+"""`export` names the safeguards that are off and what the others need, and the example has them all."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from guards.kube.access import infrastructure_kind
+from workflows import Fault, Site, simulate
+from workflows.cli import app
+from workflows.init import found, text
+from workflows.safeguards import CONNECT_NOTE, NO_BMC_NOTE, describe_disabled_safeguards, describe_safeguard_needs
+
+ROOT = Path(__file__).parents[3]
+EXAMPLE = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+EXPANDED = Site.load(ROOT / "rollout.yaml").model_dump(by_alias=True)
+(HOMELAB,) = EXPANDED["clusters"]
+PRECONDITIONS = EXAMPLE["preconditions"]
+DOCKER = {
+    "name": "lab",
+    "infrastructure": {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"},
+}
+HOOKS = {"afterMachine": [{"name": "mine", "templateRef": {"name": "mine", "template": "main"}}]}
+OFF = "safeguards that are off: "
+
+
+def example(**keys: Any) -> Site:
+    return Site.model_validate(EXPANDED | keys)
+
+
+def test_example_has_the_safeguards_of_a_new_config_file() -> None:
+    site = example()
+    kind = infrastructure_kind("MetalMachine", "infrastructure.cluster.x-k8s.io", "v1alpha3")
+    cluster = found.Cluster("default", "homelab", (kind,), talos_release=(1, 13, 9))
+    new = yaml.safe_load(text.site(found.Runs("argo"), [cluster], site.image, bundle=False))
+    for key in ("enforce", "protect", "tryHooks", "preconditions", "hosts"):
+        assert EXAMPLE[key] == new[key], key
+    assert (site.backstop, list(describe_disabled_safeguards(site))) == (False, [])
+
+
+@pytest.mark.thorough
+def test_broken_daemon_set_costs_the_example_one_machine() -> None:
+    run = simulate(ROOT / "rollout.yaml", changed=["homelab-workers"], faults=[Fault.broken_daemon_set()])
+    assert (run.outcome, len(run.replaced)) == ("held", 1)
+
+
+@pytest.mark.parametrize(
+    ("keys", "lines"),
+    [
+        ({"protect": True}, [OFF + "protect: strict"]),
+        ({"protect": False, "preconditions": {}}, [OFF + "protect, preconditions"]),
+        ({"preconditions": PRECONDITIONS | {"workloads": False}}, [OFF + "preconditions.workloads"]),
+        ({"preconditions": PRECONDITIONS | {"hosts": False}}, [OFF + "preconditions.hosts"]),
+        ({"preconditions": PRECONDITIONS | {"hosts": False}, "hosts": {"rebootFreed": True}}, []),
+        ({"preconditions": PRECONDITIONS | {"hosts": False}, "clusters": [DOCKER]}, []),
+        ({"tryHooks": False}, []),
+        ({"tryHooks": False, "hooks": HOOKS}, [OFF + "tryHooks"]),
+        ({"protect": False, "clusters": [HOMELAB, DOCKER]}, [OFF + "protect"]),
+        ({"clusters": [HOMELAB, DOCKER | {"enforce": False}]}, [f"default/lab: {OFF}enforce"]),
+    ],
+)
+def test_line_names_the_keys_that_are_off_and_the_clusters_if_they_differ(keys: Any, lines: list[str]) -> None:
+    assert [line.partition(" (")[0] for line in describe_disabled_safeguards(example(**keys))] == lines
+
+
+@pytest.mark.parametrize(
+    ("keys", "notes"),
+    [
+        ({}, [CONNECT_NOTE, NO_BMC_NOTE]),
+        ({"hosts": {"rebootFreed": True}}, [CONNECT_NOTE]),
+        ({"preconditions": {"hosts": True, "waive": ["host-power"]}}, []),
+        ({"preconditions": {"hosts": True, "waive": ["host-power/one"]}}, [NO_BMC_NOTE]),
+        ({"preconditions": {}, "storage": [{"kind": "longhorn", "disks": "wiped"}]}, [CONNECT_NOTE]),
+        ({"clusters": [DOCKER]}, [CONNECT_NOTE]),
+        ({"enforce": False, "protect": False}, []),
+    ],
+)
+def test_notes_name_only_what_the_enabled_safeguards_need(keys: Any, notes: list[str]) -> None:
+    assert list(describe_safeguard_needs(example(**keys))) == notes
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [({"image": EXAMPLE["image"], "clusters": [DOCKER]}, f"{OFF}enforce (watch mode"), (EXAMPLE, "connect` once")],
+)
+def test_export_prints_them_beside_its_output(config: Any, expected: str, tmp_path: Path) -> None:
+    (path := tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))
+    result = CliRunner().invoke(app, ["export", "--site", str(path), "-o", "json"])
+    assert result.exit_code == 0
+    assert (expected in result.stderr, expected in result.stdout) == (True, False)

@@ -1,0 +1,108 @@
+"""Name the safeguards that are off: the keys of rollout.yaml, such as `protect`, that `install` sets in a new file.
+
+`status` asks about what is installed, and `export` and `install` ask about the config file.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from guards.core.wording import join_truncated
+from guards.flags import read_parameters
+from guards.kube.capi.control_planes import registry
+from guards.parameters import Parameters
+from guards.probes.hosts import INVENTORY_READERS
+from guards.shared.preconditions import Probe, is_waived, parse_probes
+from workflows.site import Cluster, Site
+from workflows.site.storage_expansion import cluster_storage_entries
+
+CONNECT_NOTE = (
+    "The safeguards read the workload cluster. Unless `install` has connected it, run `capi-rollout connect` once "
+    "(docs/install.md#access-to-the-workload-cluster)."
+)
+NO_BMC_NOTE = (
+    "A run holds the machine of a Sidero host without a BMC. For such hosts, set `hosts.rebootFreed`, or waive "
+    "host-power and reboot them by hand (docs/hosts.md)."
+)
+
+
+def find_disabled_safeguards(
+    parameters: Parameters, *, is_protected: bool, is_strict: bool, tries_hooks: bool, can_check_hosts: bool = True
+) -> tuple[str, ...]:
+    """Return the keys that are off. In watch mode that is only `enforce`, because the others depend on it."""
+    if not parameters.enforce:
+        return ("enforce",)
+
+    keys = []
+    if not is_strict:
+        keys.append("protect: strict" if is_protected else "protect")
+    if parameters.hooks and not tries_hooks:
+        keys.append("tryHooks")
+    return (*keys, *_disabled_preconditions(parameters, can_check_hosts=can_check_hosts))
+
+
+def _disabled_preconditions(parameters: Parameters, *, can_check_hosts: bool) -> list[str]:
+    """Return the keys of the preconditions that are off, or only `preconditions` if all of them are."""
+    # The storage probe has no key under `preconditions`.
+    enabled = parse_probes(parameters.preconditions).keys() - {Probe.STORAGE}
+    if not enabled and not parameters.compares_workloads:
+        return ["preconditions"]
+
+    probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
+    if not can_check_hosts:
+        probes.remove(Probe.HOSTS)
+    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
+    if adapter and adapter.uses_talos:
+        probes.append(Probe.TALOSCTL)
+
+    keys = [f"preconditions.{probe}" for probe in probes if probe not in enabled]
+    if not parameters.all_volumes:
+        keys.append("preconditions.allVolumes")
+    if not parameters.compares_workloads:
+        keys.append("preconditions.workloads")
+    return keys
+
+
+def format_disabled_safeguards(keys: Sequence[str]) -> str:
+    return f"safeguards that are off: {', '.join(keys)}"
+
+
+def describe_disabled_safeguards(site: Site) -> Iterator[str]:
+    """Yield one line for the config file, or one for each group of its clusters if they differ."""
+    names_by_keys: dict[tuple[str, ...], list[str]] = {}
+    for cluster in site.clusters:
+        keys = find_disabled_safeguards(
+            _run_parameters(site, cluster),
+            is_protected=site.protects(cluster),
+            is_strict=site.is_strict(cluster),
+            tries_hooks=site.try_hooks,
+            can_check_hosts=any((each.group, each.templates) in INVENTORY_READERS for each in cluster.infrastructure),
+        )
+        names_by_keys.setdefault(keys, []).append(f"{cluster.namespace}/{cluster.name}")
+
+    for keys, names in names_by_keys.items():
+        if not keys:
+            continue
+        line = format_disabled_safeguards(keys)
+        if "enforce" in keys:
+            line += " (watch mode: there is no gate, and Cluster API replaces machines at its own pace)"
+        yield line if len(names_by_keys) == 1 else f"{join_truncated(names)}: {line}"
+
+
+def describe_safeguard_needs(site: Site) -> Iterator[str]:
+    """Yield what the enabled safeguards need beyond the manifests. Only a cluster can show whether they have it."""
+    preconditions = site.preconditions
+    reads_workload_cluster = preconditions.local_volumes or preconditions.workloads
+    if any(reads_workload_cluster or cluster_storage_entries(site, cluster) for cluster in site.enforced):
+        yield CONNECT_NOTE
+    if any(_holds_hosts_without_bmc(site, cluster) for cluster in site.enforced):
+        yield NO_BMC_NOTE
+
+
+def _holds_hosts_without_bmc(site: Site, cluster: Cluster) -> bool:
+    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
+    waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+    has_chosen = site.reboots_hosts(cluster) or is_waived(waivers, "host-power", "*")
+    return uses_sidero and site.preconditions.hosts and not has_chosen
+
+
+def _run_parameters(site: Site, cluster: Cluster) -> Parameters:
+    return read_parameters({"clusterName": cluster.name, **site.parameters, **site.own_parameters(cluster)})
