@@ -45,7 +45,7 @@ def provisioned(
         start_argo_events(management)
     namespace = f"gate-{secrets.token_hex(3)}"
     _apply_namespace(management, namespace, RESTRICTED | {"capi-rollout/gate": "disabled"})
-    try:
+    with _removed_afterwards(management, namespace):
         site = folder / "rollout.yaml"
         base, more = _site(namespace, pools, layout, enforce, triggered), settings or {}
         site.write_text(yaml.safe_dump(base | more | {"argo": base["argo"] | more.get("argo", {})}))
@@ -56,8 +56,6 @@ def provisioned(
         trigger = event_bus(management, namespace, folder) if triggered else nullcontext()
         with trigger, judging(management.api, namespace, CLUSTER, KINDS if enforce else UNGATED) as judge:
             yield Lab(management, namespace, site, exported, judge, layout.provider)
-    finally:
-        _remove(management, namespace)
 
 
 @contextmanager
@@ -67,11 +65,9 @@ def without_installation(management: Management, pools: dict[str, int], layout: 
     """
     namespace = f"gate-{secrets.token_hex(3)}"
     _apply_namespace(management, namespace, {})
-    try:
+    with _removed_afterwards(management, namespace):
         _create(management, namespace, pools, layout)
         yield namespace
-    finally:
-        _remove(management, namespace)
 
 
 def _apply_namespace(management: Management, name: str, labels: dict[str, str]) -> None:
@@ -148,6 +144,29 @@ def _report_failure_domains(management: Management, namespace: str, names: tuple
     )
 
 
+@contextmanager
+def _removed_afterwards(management: Management, namespace: str) -> Iterator[None]:
+    """Remove the test cluster after the block. A failure to do so does not hide a failure of the block."""
+    try:
+        yield
+    except BaseException as failure:
+        try:
+            _remove(management, namespace)
+        except AssertionError as error:
+            failure.add_note(str(error))
+        raise
+    _remove(management, namespace)
+
+
+def _describe_deletions(management: Management, namespace: str) -> str:
+    waits = []
+    for each in (*management.list("clusters", namespace), *management.list("machines", namespace)):
+        conditions = each.get("status", {}).get("conditions", [])
+        messages = [row.get("message", "") for row in conditions if row["type"] == "Deleting"]
+        waits.append(f"{each['metadata']['name']}: {' '.join(messages)}")
+    return "; ".join(waits)
+
+
 def _remove(management: Management, namespace: str) -> None:
     """Delete the Cluster, then the gate and the namespace; this order proves that deleting a
     Cluster needs no permit.
@@ -156,7 +175,12 @@ def _remove(management: Management, namespace: str) -> None:
         head = cluster["metadata"]
         management.run("sh", "-c", deletion.allow_deletion_command(namespace, head["name"], head["uid"]), check=False)
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
-    wait_for(f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2)
+    try:
+        wait_for(
+            f"the Cluster in {namespace} to be deleted", lambda: not management.list("clusters", namespace), 150, 2
+        )
+    except AssertionError as error:
+        raise AssertionError(f"{error}; {_describe_deletions(management, namespace)}") from None
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
     protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
