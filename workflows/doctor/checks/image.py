@@ -29,7 +29,7 @@ _NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun", "ContainerStatusUn
 _REBUILD = (
     "build the image for every Node's architecture (docs/install.md), and push it under a new tag,\n"
     "because Nodes keep the old one; set image.tag in rollout.yaml, then\n"
-    "capi-rollout export --image && capi-rollout install"
+    "capi-rollout export --image && capi-rollout install  # with --no-apply under Argo CD or Flux"
 )
 
 
