@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.meta.docs.failed_rollout import POOL, Homelab
+from tests.support.rollouts.harness import NEW
 
 pytestmark = pytest.mark.thorough
 
@@ -24,6 +25,9 @@ ROOT = Path(__file__).parents[3]
 OUTPUT = re.compile(r"(?:(?<=```text\n)|(?<=```diff\n)).*?(?=```)", re.DOTALL)
 COMMAND = re.compile(r"```sh\n(.*)\n```")
 MINUTE = 60
+OLD = "v1.35.0"
+AS_SIMULATED = {"homelab-control-plane": "cp", "homelab-workers": POOL, "replicas: 4": "replicas: 3", "v1.36.1": OLD}
+"""The edits that turn the example's manifests into those of the simulated cluster."""
 
 
 def assert_shown(page: Path, outputs: list[str]) -> None:
@@ -35,7 +39,7 @@ def assert_shown(page: Path, outputs: list[str]) -> None:
 
 
 def diff_and_plan(repository: Path) -> list[str]:
-    """Commit a patch upgrade of the example cluster. Return its diff, and the beginning of its plan."""
+    """Commit a patch upgrade of the simulated cluster. Return its diff, and the beginning of its plan."""
 
     def shell(script: str) -> str:
         environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(repository / "none")}
@@ -44,9 +48,15 @@ def diff_and_plan(repository: Path) -> list[str]:
 
     commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
     management = shutil.copytree(ROOT / "overlay/management", repository / "management")
+
+    def edit(old: str, new: str) -> None:
+        for path in management.glob("homelab/*.yaml"):
+            path.write_text(path.read_text().replace(old, new))
+
+    for in_example, in_simulation in AS_SIMULATED.items():
+        edit(in_example, in_simulation)
     shell(f"git init -q; {commit}; git update-ref refs/remotes/origin/main HEAD")
-    for path in management.glob("homelab/*.yaml"):
-        path.write_text(path.read_text().replace("version: v1.36.1", "version: v1.36.2"))
+    edit(f"version: {OLD}", f"version: {NEW}")
     shell(commit)
     diff = shell("git diff -U2 origin/main | grep -vE '^(diff|index|@@) '")
     arguments = "plan --git origin/main.."
@@ -57,13 +67,14 @@ def diff_and_plan(repository: Path) -> list[str]:
 def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: Path) -> None:
     page, homelab = ROOT / "docs/your-first-upgrade.md", Homelab()
     submit, _update_addons = COMMAND.findall(page.read_text(encoding="utf-8"))
-    homelab.git.commit("cp", POOL)
+    for pool in ("cp", POOL):
+        homelab.cluster.change_pool_spec(pool, version=NEW)
     homelab.cluster.advance(5)
     homelab.cluster.after(15 * MINUTE, homelab.type, "capi-rollout status --cluster homelab")
     assert homelab.submit(submit).exit == 0
-    homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
-    typed = [text for text in homelab.shown if text.startswith("$ ")]
-    assert_shown(page, [*diff_and_plan(tmp_path), *typed])
+    homelab.type("capi-rollout report --cluster homelab", paragraphs=1)
+    status, report = (text for text in homelab.shown if text.startswith("$ "))
+    assert_shown(page, [*diff_and_plan(tmp_path), status.partition("\n\n")[2], report])
 
 
 def test_first_upgrade_updates_the_addons_with_the_version_that_it_has_rolled_out(tool: Callable[[str], str]) -> None:
