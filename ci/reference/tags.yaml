@@ -517,7 +517,7 @@ cluster-name:
   do: Correct the name, and export again. **A cluster without an entry is not gated.**
 health-override:
   means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
-  do: Add the [health override](gitops.md) to `argocd-cm`. With Flux, remove the named `wait` or health check.
+  do: Add the [health override](install.md#with-argo-cd) to `argocd-cm`. With Flux, remove the named `wait` or health check.
 immutable:
   means: The commit edits a template or a field that cannot be changed.
   do: Restore the field. To change a template, give it a new name and refer to that, **which replaces the pool's machines. Never rename or

@@ -13,11 +13,12 @@ import pytest
 import yaml
 
 from tests.meta.docs.test_docs import MANUAL
+from tests.support.export.examples import commands
 
 ROOT = Path(__file__).parents[3]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
-NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker", "mkdir")
+NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "PLATFORMS=", "docker", "mkdir")
 
 
 def runnable() -> list[str]:
@@ -48,10 +49,8 @@ def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch:
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:
-    page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-    build, install = re.findall(r"```sh\n(.*?)\n```", page, re.DOTALL)[:2]
-    assert build in README
-    assert install in README
+    assert "\n".join(commands("1. Build the CLI and the image")[1:]) in README
+    assert commands("2. Install")[-1] in README
 
 
 def test_readme_table_lists_every_docs_page() -> None:

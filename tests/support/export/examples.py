@@ -1,10 +1,30 @@
-"""The examples of the GitOps page."""
+"""The commands and examples of the installation page and the GitOps page."""
 
 import re
 from pathlib import Path
 
-PAGE = (Path(__file__).parents[3] / "docs/gitops.md").read_text(encoding="utf-8")
+DOCS = Path(__file__).parents[3] / "docs"
+
+
+def blocks(page: str, heading: str, language: str) -> list[str]:
+    """Return the code blocks between a heading and the next one of any level."""
+    text = (DOCS / page).read_text(encoding="utf-8")
+    (section,) = re.findall(rf"^#+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", text, re.DOTALL | re.MULTILINE)
+    return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
+
+
+def commands(heading: str) -> list[str]:
+    """Return the shell lines under a heading of the installation page, without their comments."""
+    lines = "".join(blocks("install.md", heading, "sh")).splitlines()
+    return [line.partition("  #")[0].strip() for line in lines]
+
+
+(_ARGO_CD_SCRIPT,) = blocks("install.md", "With Argo CD", "sh")
+PUSH, PATCH_HEALTH_CHECKS, CREATE_APPLICATIONS = _ARGO_CD_SCRIPT.split("\n", 2)
+_APPLICATIONS = CREATE_APPLICATIONS.partition("<<EOF\n")[2].removesuffix("EOF\n")
 EXAMPLES: dict[str, str] = {
-    name: re.findall(r"```yaml\n(.*?)```", PAGE.partition(f"\n## {name}\n")[2], re.DOTALL)[0]
-    for name in ("Argo CD", "Flux")
+    "Argo CD": "---\n".join(
+        [_APPLICATIONS.replace("$REPO", "https://git.example.org/home.git"), *blocks("gitops.md", "Argo CD", "yaml")]
+    ),
+    "Flux": blocks("gitops.md", "Flux", "yaml")[0],
 }

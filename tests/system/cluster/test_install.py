@@ -1,7 +1,8 @@
 """From a release on loopback, the manual's commands lead from an empty folder to a gated cluster, and back.
 
-`install` is limited to one Cluster, because other tests share the management cluster. The controllers here have no
-Deployments, so test_install_steps.py covers the sync period.
+It runs the kubectl path of docs/install.md, except for Docker, the private registry's Secret and `talosctl config new`.
+The cluster has no storage to declare. `install` is limited to one Cluster, because other tests share the management
+cluster. The controllers here have no Deployments, so test_install_steps.py covers the sync period.
 """
 
 import json
@@ -18,7 +19,9 @@ import yaml
 
 from ci.cluster import images, network, pods
 from ci.cluster.settings import pins
+from ci.image import debian
 from tests.support import registry
+from tests.support.export.examples import blocks, commands
 from tests.support.release import Shell, new_shell, released
 from tests.system.cluster.credentials import talosconfig
 from tests.system.cluster.gate.event_bus import connect_trigger, private_bus, start_argo_events
@@ -28,7 +31,7 @@ from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.provision import without_installation
 from tests.system.cluster.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
 from tests.system.cluster.interrupted import commit_and_cut_power, revert_a_bad_release, stop_a_rollout, triggered_run
-from tests.system.cluster.management import ROOT, Management, Run, played_well
+from tests.system.cluster.management import Management, Run, played_well, wait_for
 from tests.system.cluster.stand_in import stand_in
 from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
@@ -36,9 +39,12 @@ from workflows.site import load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow it down
 
-PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-(COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", PAGE, re.DOTALL)
-PIPX, INSTALL, DRILL = (line.partition("#")[0].strip() for line in COMMANDS.splitlines())
+VARIABLES, PIPX, FIND_PLATFORMS, _BUILD_IMAGE = commands("1. Build the CLI and the image")
+PLAN, INSTALL = commands("2. Install")
+(REBOOT_FREED,) = blocks("install.md", "4. Reboot hosts without a BMC", "yaml")
+_ISSUE_CREDENTIAL, *STORE_CREDENTIAL = commands("4. Reboot hosts without a BMC")
+INSTALL_AGAIN, *COMMIT = commands("5. Apply and commit")
+(DRILL,) = commands("6. Run a drill")
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 WORKERS = (WEB, "worker-2", "worker-3", "worker-4")
@@ -60,7 +66,10 @@ def newcomer(tmp_path_factory: pytest.TempPathFactory) -> User:
     with network.outside():
         shell = new_shell(tmp_path_factory.mktemp("home"))
         with released(shell) as image:
-            shell(PIPX)
+            shell(PIPX.removesuffix(".") + "capi-rollout")
+    shell("mkdir offline")
+    shell("capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine", "offline")
+    assert load(shell.home / "offline/rollout.yaml").image.reference == image, "a release knows its own image"
     return User(shell, image)
 
 
@@ -113,7 +122,6 @@ def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
             (gitops := folder / "gitops").mkdir()
             lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, nudges=False)
             stack.callback(lambda: print(*lab.evidence(), sep="\n"))
-            store_talos_credential(lab)
             before, hosts = inventory(management, namespace, workload), hosts_of_machines(lab)
 
             assert "rebootFreed" in install(user, lab, "--yes")
@@ -140,7 +148,7 @@ def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
             assert_replaced_one_by_one(lab, hosts)
 
             user.shell("capi-rollout uninstall --yes", gitops)
-            assert inventory(management, namespace, workload) == before
+            assert inventory(management, namespace, workload) == before | {"secret/capi-rollout-talos"}
             assert management.list("sensors", bus_namespace) == []
 
     start_argo_events(management)
@@ -180,26 +188,40 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
 
 def install(user: User, lab: Lab, flags: str) -> str:
     """Install for the first time, and return the messages."""
-    done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", lab.site.parent)
+    values = {"NS": lab.namespace, "CLUSTER": CLUSTER, "IMAGE": user.image}
+    assert re.findall(r"(\w+)=", VARIABLES) == list(values)
+    user.shell.variables.update(values)
+    platforms = user.shell(f'{FIND_PLATFORMS}\necho "$PLATFORMS"').stdout.strip()
+    assert f"linux/{debian.HOST}" in platforms.split(",")
+
+    folder = lab.site.parent
+    user.shell("git init --quiet && git config user.name Test && git config user.email test@example.org", folder)
+    plan = f"{PLAN} -n {lab.namespace} >&2 && echo passed || true"  # the machines have only just become Ready
+    wait_for("the plan to pass", lambda: user.shell(plan, folder).stdout, 60, 5)
+    done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", folder)
     assert yaml.safe_load(lab.site.read_text())["image"] == parse_image_reference(user.image).model_dump()
     provide_talosctl(lab.site)
     return done.stderr
 
 
-def store_talos_credential(lab: Lab) -> None:
-    data = {f"{lab.namespace}.{CLUSTER}": talosconfig(lab.management, CLUSTER, namespace=lab.namespace)}
-    head = {"name": "capi-rollout-talos", "namespace": lab.namespace}
-    lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "stringData": data}))
+def store_talos_credential(user: User, lab: Lab) -> None:
+    """Write the file that `talosctl config new` would, and store it."""
+    credential = talosconfig(lab.management, CLUSTER, namespace=lab.namespace)
+    (lab.site.parent / f"{lab.namespace}.{CLUSTER}").write_text(credential)
+    user.shell("\n".join(STORE_CREDENTIAL).replace("-n argo ", f"-n {lab.namespace} "), lab.site.parent)
 
 
 def go_unattended(user: User, lab: Lab, bus_namespace: str) -> None:
-    """Add the two settings that `install` leaves to the user, and repeat it."""
+    """Add the two settings that `install` leaves to the user, repeat it, and commit."""
     config = yaml.safe_load(lab.site.read_text())
     del config["preconditions"]["images"]  # it would ask public registries, to which the cluster has no route
-    config["hosts"] = {"rebootFreed": True}
+    config |= yaml.safe_load(REBOOT_FREED)
     config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
     lab.site.write_text(yaml.safe_dump(config))
-    user.shell(f"{INSTALL} --yes", lab.site.parent)
+    store_talos_credential(user, lab)
+    user.shell(f"{INSTALL_AGAIN} --yes", lab.site.parent)
+    user.shell("\n".join(COMMIT), lab.site.parent)
+    assert user.shell("git status --porcelain", lab.site.parent).stdout == ""
 
 
 @contextmanager

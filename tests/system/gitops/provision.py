@@ -8,7 +8,7 @@ import yaml
 
 from ci.cluster import gitops
 from ci.cluster.lab import manifest
-from tests.support.export.examples import EXAMPLES
+from tests.support.export.examples import CREATE_APPLICATIONS, EXAMPLES, PATCH_HEALTH_CHECKS
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB
 from tests.system.cluster.gate.verdict import is_available
 from tests.system.cluster.labs import without_surplus
@@ -46,21 +46,21 @@ def config(namespace: str, image: str) -> Object:
 
 
 def install(management: Management, repository: Repository, namespace: str) -> None:
-    """Let Argo CD install the orchestrator in `namespace`, and create every cluster of the config file."""
+    """Let Argo CD install the orchestrator in `namespace` as in docs/install.md, and create the config's clusters."""
     clusters = {each["name"]: each["namespace"] for each in repository.config["clusters"]}
     repository.shell("git init --quiet")
     repository.export()
     add_own_files(repository.overlay, namespace, clusters)
     revision, argocd = repository.commit(), ArgoCd(management)
-    health = "overlay/management/argo-cd/argocd-cm-health.yaml"
-    repository.shell(f"kubectl -n {gitops.NAMESPACE} patch configmap argocd-cm --patch-file {health}")
+    repository.shell(PATCH_HEALTH_CHECKS)
 
     argocd.add(repository.path, "platform")
     argocd.sync(revision)
     for name, place in clusters.items():
         management.run("talos-lab", "secrets", "--cluster", name, "--namespace", place)
-    for folder in ("argo-workflows", "capi-rollout", *clusters):
-        argocd.add(repository.path, folder)
+    repository.shell(CREATE_APPLICATIONS, REPO=repository.path.as_uri())
+    for name in clusters:
+        argocd.add(repository.path, name)
     argocd.sync(revision)
     for name, place in clusters.items():
         wait_ready(management, place, name)

@@ -1,4 +1,4 @@
-"""The examples of docs/gitops.md, built over the exported overlay."""
+"""The examples of docs/install.md and docs/gitops.md, built over the exported overlay."""
 
 import shutil
 from collections.abc import Callable
