@@ -45,7 +45,7 @@ def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch:
     Path("readme.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", README, re.DOTALL)))
     names = runpy.run_path("readme.py")
     assert "capi-rollout-submitter" in names["workflow"].to_yaml()
-    names["test_a_bad_image_costs_one_machine"]()
+    names["test_a_broken_daemon_set_costs_one_machine"]()
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:
