@@ -82,8 +82,7 @@ def _erasure_circumstances(site: Site, cluster: Cluster) -> RemovalCircumstances
     """Return what the config file reveals about the ways in which the cluster's disks can be erased."""
     parameters = site.parameters_of(cluster.namespace, cluster.name)
     remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
-    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
     return RemovalCircumstances(
-        disk_erasure=SIDERO_ERASURE if uses_sidero else None,
+        disk_erasure=SIDERO_ERASURE if cluster.uses_sidero else None,
         remediation_may_delete=remediates and parameters.get("remediate") != Remediate.REBOOT,
     )

@@ -46,8 +46,7 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
 
-    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
-    if site.preconditions.images and uses_sidero:
+    if site.preconditions.images and cluster.uses_sidero:
         yield CLUSTER_WIDE, RbacRule(SIDERO_GROUP, ("environments", "serverclasses"), _LIST)
 
     adapter = site.adapter_of(cluster)

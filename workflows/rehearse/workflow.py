@@ -82,6 +82,8 @@ class SimulatedWorkflow(SimulatedRounds):
         """The decision of the first preflight."""
         self.is_held = False
         """Whether the run would wait forever."""
+        self.was_approved = False
+        """Whether the simulated person has given an approval."""
         self._surroundings = surroundings
         self._root = {"name": parameters.workflow_name, "id": ""}
         self._journal = TranscriptJournal(self.cluster.now(), self.log_lines, "")
@@ -239,6 +241,7 @@ class SimulatedWorkflow(SimulatedRounds):
         def approve() -> None:
             if node["phase"] == "Running":
                 self._end_node(node, ok=True)
+                self.was_approved = True
                 self._log("suspended", "a person approves (simulated)")
 
         self.cluster.at(approved_at, approve)

@@ -250,6 +250,10 @@ class Cluster(ConfigSection):
                 )
         return self
 
+    @property
+    def uses_sidero(self) -> bool:
+        return any(provider.machines == "MetalMachine" for provider in self.infrastructure)
+
 
 class PoolEntry(NamedTuple):
     """A pool that the config file lists, with its position in the file and its key in the run parameters."""

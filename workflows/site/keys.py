@@ -157,8 +157,7 @@ class SiteKeys(ConfigSection):
 
     def reboots_hosts(self, cluster: Cluster) -> bool:
         """Return whether `hosts.rebootFreed` applies to a cluster."""
-        uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
-        return self.hosts.reboot_freed and self.enforces(cluster) and uses_sidero
+        return self.hosts.reboot_freed and self.enforces(cluster) and cluster.uses_sidero
 
     def preconditions_of(self, cluster: Cluster) -> Preconditions:
         """Return the preconditions of a cluster's runs. A run reboots only a host that the `hosts` probe has found."""

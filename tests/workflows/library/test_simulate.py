@@ -94,6 +94,61 @@ def test_windows_are_left_out_only_in_watch_mode(site, enforce):
     assert ("windows" in run.not_simulated) is not enforce
 
 
+def listed(run, word):
+    return [entry for entry in run.not_simulated if word in entry]
+
+
+@pytest.mark.filterwarnings("error::UserWarning")
+@pytest.mark.parametrize(
+    ("config", "arguments", "reason"),
+    [
+        ({}, {}, None),
+        ({"enforce": False}, {}, None),
+        ({}, {"changed": ["web"]}, "only workers"),
+        ({"backstop": "continue"}, {"changed": ["web"]}, "only workers"),
+        ({"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None),
+        ({"backstop": "all"}, {"changed": []}, "no machine"),
+        ({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false"),
+        ({"events": {"enabled": False}}, {}, "events and backstop"),
+        ({"events": {"enabled": False}, "backstop": True}, {}, None),
+        ({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters"),
+        ({}, {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}}, "other parameters"),
+    ],
+)
+def test_run_that_nothing_would_start_is_listed(site, config, arguments, reason):
+    run = simulate(site(**config), pools={"web": 1}, **{"changed": ["control-plane"]} | arguments)
+    assert [reason in entry for entry in listed(run, "submit")] == ([True] if reason else [])
+
+
+@pytest.mark.parametrize("approve_after", ["5m", None])
+def test_approval_is_listed_if_the_simulation_gives_it(site, approve_after):
+    run = simulate(site(approval={"afterFirstMachine": True}), approve_after=approve_after, **TWO)
+    assert bool(listed(run, "approve")) == run.succeeded == bool(approve_after)
+
+
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [
+        ({}, ["BMC"]),
+        (
+            {
+                "cluster": {
+                    "infrastructure": METAL | {"machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
+                }
+            },
+            [],
+        ),
+        ({"hosts": {"rebootFreed": True}}, ["Talos credential"]),
+        ({"remediation": {"enabled": True}}, ["BMC", "Talos credential"]),
+        ({"preconditions": {"workloads": True}}, ["connect", "BMC"]),
+        ({"checks": CHECKS}, ["connect", "BMC"]),
+    ],
+)
+def test_preparations_that_need_a_person_are_listed(site, config, expected):
+    run = simulate(site(**config), changed=[])
+    assert [word for word in ("connect", "BMC", "Talos credential") if listed(run, word)] == expected
+
+
 def test_pool_can_be_added_to_those_of_the_config(site):
     config = site({"workers": [{"name": "db", "soak": "30m"}]})
     assert simulate(config, pools={"db": 1, "web": 1}, changed=["web"]).replaced == ("web-1",)

@@ -1,8 +1,9 @@
 """Tell the caller of `simulate` how the simulation differs from a real run.
 
 A simulation assumes that health checks and preconditions pass, so it can succeed where a real rollout would stop.
-`list_unsimulated_config` names what was assumed or left out. The other functions produce warnings for results that
-could mislead, such as a test that passes only because its fault never happened.
+`list_unsimulated_config` names what was assumed or left out, and `list_manual_steps` what was done in a person's place.
+The other functions produce warnings for results that could mislead, such as a test that passes only because its fault
+never happened.
 """
 
 from collections.abc import Iterator
@@ -15,13 +16,16 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer
-from guards.parameters import Parameters
+from guards.parameters import Parameters, Scope
 from guards.shared.check_specs import decode_checks
 from guards.shared.preconditions import parse_probes
+from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.simulator.simulation import Simulation
+from workflows.connect.accounts import required_accounts
+from workflows.library.runs import resolve_target
 from workflows.library.simulation.faults import FaultInjector
 from workflows.library.simulation.pools import select_changed_pools
-from workflows.rehearse.blueprint import Blueprint
+from workflows.rehearse.blueprint import Blueprint, Pool
 from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.rehearsal import Line
 from workflows.site import Cluster, Site, SiteError
@@ -48,6 +52,48 @@ def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters
     # A feature is worth mentioning only if the setting that brings it into play is on.
     names += [feature for feature, setting in setting_by_feature.items() if setting]
     return [*names, "pool specs other than the size"]
+
+
+def list_manual_steps(site: Site, cluster: Cluster, parameters: Parameters, *, remediates: bool) -> list[str]:
+    """Return the preparations that the simulation takes for granted, although no exported manifest makes them."""
+    steps = []
+    if parameters.enforce and _needs_connection(site, cluster):
+        steps.append("`capi-rollout connect`, without which a run cannot read the workload cluster")
+    if cluster.uses_sidero and not parameters.reboot_freed:
+        steps.append("the reboot of each freed host, which needs a BMC or a person")
+    if parameters.reboot_freed or remediates:
+        steps.append("the Talos credential, without which a run cannot reboot a host")
+    return steps
+
+
+def _needs_connection(site: Site, cluster: Cluster) -> bool:
+    """Return whether runs need more of the workload cluster than its heartbeats, which are optional."""
+    grants = [grant for account in required_accounts(site, cluster) for grant in account.grants]
+    return any(grant not in HEARTBEAT_ACCESS for grant in grants)
+
+
+def why_submit_is_needed(
+    site: Site, cluster: Cluster, blueprint: Blueprint, changed_pools: list[Pool], parameters: Parameters
+) -> str:
+    """Return why neither the Sensor nor the backstop would start the simulated run, or "" if one of them would."""
+    if not cluster.trigger:
+        return "the cluster has trigger: false"
+    if not (site.has_trigger or site.backstop):
+        return "events and backstop are off"
+
+    if blueprint.control_plane not in changed_pools:
+        has_work = any(not (pool.exempt and parameters.enforce) for pool in changed_pools)
+        if not has_work:
+            return "no machine needs a run"
+        if site.backstop != "all":
+            return "only workers change, and backstop is not all"
+
+    # An automatic run has the parameters of the config. A narrower scope matters only if it omits a changed pool.
+    defaults = resolve_target(site, f"{cluster.namespace}/{cluster.name}", None, namespace=None).parameters
+    scopes = {Scope.CONTROL_PLANE if pool == blueprint.control_plane else Scope.WORKERS for pool in changed_pools}
+    if parameters.model_copy(update={"scope": defaults.scope}) != defaults or not all(map(parameters.covers, scopes)):
+        return "an automatic run would have other parameters"
+    return ""
 
 
 def _precondition_names(parameters: Parameters) -> list[str]:

@@ -52,7 +52,7 @@ class SimulatedRun:
     """
 
     outcome: Literal["succeeded", "failed", "held"]
-    """`held` if the run would wait forever."""
+    """`held` if the run would wait until a person intervenes."""
     exit_code: int | None
     """The run's exit code. None if it is held."""
     message: str
@@ -72,7 +72,7 @@ class SimulatedRun:
     moments: tuple[Moment, ...] = field(repr=False)
     """The cluster at the start, after each change of a machine, and at the end."""
     not_simulated: tuple[str, ...] = field(repr=False)
-    """What was assumed or left out, such as `afterMachine hook smoke-test` or `check ceph`."""
+    """What was assumed or left out, such as `check ceph`, and what was done in a person's place, such as `submit`."""
     log: str = field(repr=False)
     """The log of the run."""
 

@@ -39,7 +39,7 @@ from workflows.library.simulation.pools import build_blueprint, build_full_size_
 from workflows.library.simulation.recorder import MomentRecorder
 from workflows.library.simulation.results import SimulatedRun
 from workflows.rehearse.own import start_upgrade
-from workflows.rehearse.play import build_run_parameters
+from workflows.rehearse.play import build_run_parameters, may_remediate
 from workflows.rehearse.show import format_log
 from workflows.rehearse.site_blueprint import default_run_parameters
 from workflows.rehearse.surroundings import HookAttempt, SimulatedEnvironment
@@ -121,12 +121,19 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         # The caveats need `target.parameters`, which still has the settings that the simulator cannot honor.
         not_simulated = [f"size of pool {name}" for name in pools_of_assumed_size]
         not_simulated += caveats.list_unsimulated_config(site, cluster_entry, target.parameters)
+        not_simulated += caveats.list_manual_steps(
+            site, cluster_entry, target.parameters, remediates=may_remediate(simulated_parameters)
+        )
+        if reason := caveats.why_submit_is_needed(site, cluster_entry, blueprint, upgraded_pools, target.parameters):
+            not_simulated.append(f"`capi-rollout submit`, which a person must run because {reason}")
         warning_texts = [*caveats.collect_export_warnings(site), *target.flag_warnings]
 
         # Run the steps, and record the state of the machines along the way.
         recorder = MomentRecorder(world, values)
         workflow = SimulatedWorkflow(environment, simulated_parameters)
         result = workflow.run()
+        if workflow.was_approved:
+            not_simulated.append("`capi-rollout approve`, which a person must run at each approval")
         warning_texts += _collect_warnings(workflow, result, environment, target.parameters)
         run = _finish_simulation(workflow, result, environment, recorder, not_simulated)
         warning_texts += caveats.unused_fault_warnings(injector)
