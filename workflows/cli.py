@@ -69,14 +69,14 @@ def _print_version(is_requested: bool) -> None:
 @app.callback(
     epilog=f"""\b
 examples:
-  capi-rollout rehearse healthy   simulate a rollout; needs no cluster
-  capi-rollout install            gate the clusters of the current context
-  capi-rollout export             generate overlay/ from rollout.yaml
-  capi-rollout verify .           validate your manifests offline
-  capi-rollout doctor             check the installation
-  capi-rollout drill              try the checks and hooks in real pods
-  capi-rollout plan               preview the next rollout
-  capi-rollout submit --watch     start a run and follow it
+  capi-rollout rehearse healthy --enforce  simulate a rollout, offline
+  capi-rollout install                     gate the current context's clusters
+  capi-rollout export                      write overlay/ from rollout.yaml
+  capi-rollout verify .                    validate your manifests offline
+  capi-rollout doctor                      check the installation
+  capi-rollout drill                       try checks and hooks in real pods
+  capi-rollout plan                        preview the next rollout
+  capi-rollout submit --watch              start a run and follow it
 
 {EXIT_CODES_HELP}"""
 )

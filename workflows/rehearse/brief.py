@@ -92,8 +92,8 @@ def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = M
 
 def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
-    mode = "enforce" if rehearsal.enforce else "watch"
-    yield f"A simulated cluster in {mode} mode. Times are hours:minutes.", "dim"
+    mode = "enforce mode" if rehearsal.enforce else "watch mode, without the gate"
+    yield f"A simulated cluster in {mode}. Times are hours:minutes.", "dim"
     yield _BLANK_LINE
 
 
@@ -162,7 +162,13 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     if copies := rehearsal.copies:
         copies_style = "bold" if copies.fewest else "bold red"
         yield f"  Fewest copies of the data: {copies}", copies_style
-    yield f"  Full log: {program.invoked_name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
+
+    command = f"{program.invoked_name()} rehearse {rehearsal.arguments_with_seed}"
+    most_down, _ = peak_unavailable(rehearsal.frames)
+    if rehearsal.exit == 0 and most_down > 1 and not rehearsal.enforce:
+        yield f"⚠ Nothing kept {most_down} machines from being down together.", "bold yellow"
+        yield f"  With the gate: {command} --enforce", "yellow"
+    yield f"  Full log: {command} --log", "dim"
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:

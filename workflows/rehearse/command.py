@@ -36,10 +36,10 @@ if TYPE_CHECKING:
 EXAMPLES = """\b
 examples:
   capi-rollout rehearse                    list the scenarios
-  capi-rollout rehearse healthy            a timeline of each machine
-  capi-rollout rehearse healthy --log      the log of the run
-  capi-rollout rehearse healthy --enforce  the same in enforce mode
+  capi-rollout rehearse healthy --enforce  a timeline of each machine
+  capi-rollout rehearse healthy            the same without the gate
   capi-rollout rehearse healthy --compare  both modes side by side
+  capi-rollout rehearse healthy --log      the log of the run
   capi-rollout rehearse R-own-node         see a rule in action
   capi-rollout rehearse late-nodes --handover-grace 0s
 

@@ -67,3 +67,10 @@ def test_rehearse_prints_the_kubectl_command_to_pause_the_rollout_on_its_own_lin
     pool = "taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp"
     brake = f"    kubectl -n default annotate {pool} cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in render_summary(played("too-late-nodes")).splitlines()
+
+
+@pytest.mark.thorough
+def test_success_without_the_gate_warns_of_machines_that_were_down_together() -> None:
+    assert "⚠ Nothing kept 3 machines" in render_summary(played("healthy"))
+    assert "rehearse healthy --enforce" in render_summary(played("healthy"))
+    assert "⚠" not in render_summary(played("one-by-one"))
