@@ -319,7 +319,6 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
     try:
         site = SiteFile.model_validate(root.to_python(), context=context)
     except ValidationError as error:
-        # If a run parameter is written one level too high, the error points to `parameters`.
         parent_keys = dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
         errors += format_validation_errors(root, SiteFile, error, PATTERN_DESCRIPTIONS, parent_keys)
 

@@ -42,6 +42,23 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         "clusters[0].workers[0].size: unknown key, expected one of name, replicas, version, talosVersion, "
         "machineTemplate, strategicPatches",
     ),
+    "key one level too high": (
+        lambda d: d.update(workloads=True),
+        "workloads: unknown key here; move it under `preconditions`",
+    ),
+    "key one level too low": (
+        lambda d: d["clusters"][0].update(backstop=True),
+        "clusters[0].backstop: unknown key here; move it to the top level",
+    ),
+    "key of the top-level section": (
+        lambda d: d["clusters"][0].update(preconditions={"workloads": True}),
+        "clusters[0].preconditions.workloads: unknown key here, expected one of waive; "
+        "move it under the top-level `preconditions`",
+    ),
+    "misspelled key that exists elsewhere": (
+        lambda d: d.update(cluster=[]),
+        "cluster: unknown key, did you mean clusters? If not, move it",
+    ),
     "missing": (lambda d: d["image"].pop("tag"), "image.tag: missing"),
     "number for text": (
         lambda d: d["image"].update(tag=0.1),
