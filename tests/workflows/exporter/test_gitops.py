@@ -64,7 +64,7 @@ def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitop
     }
     assert todos["argo-workflows/kustomization.yaml"].text() == (
         "overlay/management/argo-workflows/kustomization.yaml is yours and lacks:\n"
-        "resources:\n- capi-rollout-workflowtemplate.yaml\n"
+        "resources:\n- capi-rollout-workflowtemplate.yaml\n- capi-rollout-drill-workflowtemplate.yaml\n"
         "configurations:\n- capi-rollout-kustomizeconfig.yaml\n"
         'images:\n- name: registry.example.org/capi-rollout/guards\n  newTag: "0.2.0"\n'
     )
@@ -88,8 +88,21 @@ def test_overlay_builds_after_the_user_makes_the_manual_edits_that_export_lists(
     built = subprocess.run([kustomize, "build", gitops / MANAGEMENT / "argo-workflows"], capture_output=True, text=True)
 
     assert (exported.changes, exported.todos) == ((), ())
-    assert ["capi-rollout-drill-workflowtemplate.yaml" in note for note in exported.notes] == [True]  # it is optional
-    assert [document["kind"] for document in yaml.safe_load_all(built.stdout)] == ["Namespace", "WorkflowTemplate"]
+    kinds = [document["kind"] for document in yaml.safe_load_all(built.stdout)]
+    assert kinds == ["Namespace", "WorkflowTemplate", "WorkflowTemplate"]
+
+
+@pytest.mark.thorough
+def test_installation_without_the_drill_gets_a_note_and_no_required_edit(site: Site, gitops: Path) -> None:
+    drill = "capi-rollout-drill-workflowtemplate.yaml"
+    for todo in export(site, gitops).todos:
+        resources = [name for name in todo.add["resources"] if name != drill]
+        edited(gitops, todo.path, todo.add | {"resources": resources}, todo.remove)
+
+    exported = export(site, gitops, check=True)
+
+    assert exported.todos == ()
+    assert sum(drill in note for note in exported.notes) == 1
 
 
 @pytest.mark.thorough
