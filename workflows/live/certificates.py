@@ -26,6 +26,8 @@ def certificate_notices(situation: Situation) -> Iterator[Insight]:
         level = Level.ERROR
     elif endangers_certificates(poll, rotation) or (rotation.is_due and is_not_progressing):
         level = Level.WARNING
+    elif run and not rotation.is_due:
+        return  # in an ordinary upgrade, the run replaces the machines months before that date
     else:
         level = Level.INFO
 

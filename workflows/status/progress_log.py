@@ -55,6 +55,8 @@ class ProgressLog:
     """Turns successive statuses into entries. It prints nothing about the run's end, which the caller does."""
 
     _run_name: str = ""
+    _has_counted: bool = False
+    """Whether the outdated machines of that run have been logged."""
     _phase_by_machine: dict[str, Phase] | None = None
     """The phase of each machine at the previous poll, by name. None before the first poll."""
     _awaited_machine_names: set[str] = field(default_factory=set)
@@ -85,14 +87,25 @@ class ProgressLog:
         return status.run.exit is not None
 
     def _run_start(self, status: Status) -> Iterator[LogEntry]:
-        """Yield one entry when a new run is first seen, with the number of outdated machines in each pool."""
+        """Yield the number of outdated machines in each pool, once for each run.
+
+        Just after a commit, Cluster API may not have marked any machine yet. The entry then waits until it has.
+        """
         run = status.run
-        if run is None or run.exit is not None or run.name == self._run_name:
+        if run is None or run.exit is not None:
             return
-        self._run_name = run.name
+        is_new_run = run.name != self._run_name
+        if is_new_run:
+            self._run_name = run.name
+            self._has_counted = False
+
         unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
-        outdated_counts = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
-        yield LogEntry(f"{run.name}  outdated machines: {', '.join(outdated_counts) or 'none'}")
+        if unfinished and not self._has_counted:
+            self._has_counted = True
+            outdated_counts = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
+            yield LogEntry(f"{run.name}  outdated machines: {', '.join(outdated_counts)}")
+        elif is_new_run:
+            yield LogEntry(f"{run.name}  submitted")
 
     def _finished_machines(self, status: Status, previous_phases: dict[str, Phase] | None) -> Iterator[LogEntry]:
         """Yield the machines that have become up to date. `previous_phases` is None at the first poll."""

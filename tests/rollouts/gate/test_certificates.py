@@ -215,3 +215,11 @@ def test_gate_that_lacks_its_rollout_permit_still_gives_the_date():
     lab = Expiring(SOON, "cp")
     permit_edits.delete(lab)
     assert lab.levels() == ["warning"]
+
+
+@pytest.mark.parametrize(("date", "levels"), [(SOON, ["info"]), (FAR, [])])
+def test_active_run_shows_only_a_date_that_is_near(date, levels):
+    lab = Expiring(date, "cp")
+    run = lab.watched(20)
+    assert (date in lab.explain(run)) == bool(levels)
+    assert lab.levels() == levels

@@ -5,6 +5,7 @@ import os
 import re
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -13,6 +14,7 @@ from guards.exits import Exit
 from guards.shared.remedies import Remedy, safe_remedy
 from tests.workflows.status.watching import SECRET, Watched
 from workflows.status.ending import format_run_failure
+from workflows.status.progress_log import ProgressLog
 
 GOLDEN = Path(__file__).with_name("golden")
 MOST_LINES = 30 - 1
@@ -54,6 +56,20 @@ def test_hook_that_fails_after_the_last_machine_shows_its_log_to_the_operator_al
     for published in (repr(stored), repr(homelab.shown)):
         assert "hook purge failed" in published
         assert SECRET not in published
+
+
+@pytest.mark.thorough
+def test_outdated_machines_are_counted_once_cluster_api_has_marked_them() -> None:
+    statuses = []
+    with patch.object(ProgressLog, "new_entries", lambda _, status: statuses.append(status) or []):
+        Watched("workers").submit_and_watch()
+    marked = statuses[0]
+    unmarked = marked.model_copy(
+        update={"pools": [pool.model_copy(update={"updated": pool.replicas}) for pool in marked.pools]}
+    )
+    log = ProgressLog()
+    texts = [entry.text for status in (unmarked, unmarked, marked, marked) for entry in log.new_entries(status)]
+    assert texts == ["run-1  submitted", "run-1  outdated machines: 3 in workers"]
 
 
 def long_wait(text: str) -> tuple[str, str]:
