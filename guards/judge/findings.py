@@ -5,7 +5,7 @@ serve runs and the *offline* commands, such as `verify`, which read only files. 
 whether the caller refuses the change, warns about it, or only notes that something was not checked.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -94,4 +94,18 @@ def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:
     for text, names in names_by_text.items():
         distinct_names = dict.fromkeys(names)
         lines.append(f"not checked: {text} [{join_truncated(distinct_names)}]")
+    return lines
+
+
+def summarize_unchecked_briefly(findings: Sequence[RuleFinding]) -> list[str]:
+    """Return the lines that say what was not checked.
+
+    Findings with an `unchecked_summary` are normal offline, and share the last line. The others are given in full.
+    """
+    lines = list(summarize_unchecked(finding for finding in findings if not finding.unchecked_summary))
+    topics = ", ".join(dict.fromkeys(finding.unchecked_summary for finding in findings if finding.unchecked_summary))
+    if topics:
+        lines.append(
+            f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
+        )
     return lines

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from typing import NamedTuple
 
-from guards.judge.findings import RuleFinding, RuleLevel, format_for_offline, summarize_unchecked
+from guards.judge.findings import RuleLevel, format_for_offline, summarize_unchecked_briefly
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities
 from guards.judge.talos.rules import rejected_by_talosctl
@@ -65,7 +65,7 @@ def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | No
     return PatchReport(
         warnings=[f"warning: {line}" for line in format_messages(findings.warnings)],
         validation_message=validation_message if patched_pools else "",
-        skipped_check_messages=_summarize_unchecked(findings.not_checked),
+        skipped_check_messages=summarize_unchecked_briefly(findings.not_checked),
     )
 
 
@@ -76,20 +76,6 @@ def _exported_pools(site: Site, only: str | None) -> Iterator[PoolPatches]:
         for pool in (cluster.control_plane, *cluster.workers):
             if pool and (only is None or only == pool.name):
                 yield PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
-
-
-def _summarize_unchecked(findings: Sequence[RuleFinding]) -> list[str]:
-    """Return the lines that say what was not checked.
-
-    Findings with an `unchecked_summary` are normal offline, and share the last line. The others are given in full.
-    """
-    lines = list(summarize_unchecked(finding for finding in findings if not finding.unchecked_summary))
-    topics = ", ".join(dict.fromkeys(finding.unchecked_summary for finding in findings if finding.unchecked_summary))
-    if topics:
-        lines.append(
-            f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
-        )
-    return lines
 
 
 def _locate_patches(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:

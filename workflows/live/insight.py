@@ -98,6 +98,8 @@ class Insight(BaseModel):
     """A stable ID among the notices of one rule, for a notice whose text can change. Empty if the headline suffices."""
     routine: bool = Field(default=False, exclude=True)
     """Whether it is a wait that a run resolves by itself, such as for a hook or for a check's first result."""
+    unchecked_object: str = Field(default="", exclude=True)
+    """The object that `plan --git` could not look up, if the notice says no more than that."""
 
     @model_validator(mode="before")
     @classmethod

@@ -85,7 +85,13 @@ def notice_from_verify_finding(finding: VerifyFinding) -> Insight:
     is_about_file = finding.subject == finding.place.path  # the full sentence would repeat the path
     text = finding.description if is_about_file else finding.message
     message = shell.escape_non_utf8(f"{place}  {text}")
-    return Insight(level=Level(finding.severity), rule=finding.rule, what=message, commands=(finding.next_command,))
+    return Insight(
+        level=Level(finding.severity),
+        rule=finding.rule,
+        what=message,
+        commands=(finding.next_command,),
+        unchecked_object=shell.escape_non_utf8(finding.unchecked_object),
+    )
 
 
 def removal_notices(

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.wording import format_count
-from workflows.live.insight import Insight
+from guards.core.wording import format_count, join_truncated
+from workflows.live.insight import Insight, sort_by_severity
 from workflows.plan.model import Commits, Plan
 from workflows.verify.findings import RULES
 from workflows.verify.objects import group_pairs
@@ -27,16 +27,30 @@ def collapse_repeated_notices(document: Plan | Commits) -> Iterator[Insight]:
 
     This applies to text and Markdown. JSON and YAML have every notice.
     """
-    findings = [insight for insight in document.insights if insight.rule in RULES]
+    notices = _merge_unchecked_references(document.insights)
+    findings = [insight for insight in notices if insight.rule in RULES and not insight.unchecked_object]
     if not isinstance(document, Commits) or len(findings) <= MAX_FINDINGS:
-        yield from document.insights
+        yield from notices
         return
 
     groups = group_pairs(((finding.level, finding.rule), finding) for finding in findings)
-    for insight in document.insights:
+    for insight in notices:
         group = groups.get((insight.level, insight.rule), [])
-        if len(group) < 2:
+        if len(group) < 2 or insight.unchecked_object:
             yield insight
         elif insight is group[0]:
             note = f"This rule has {format_count(len(group) - 1, 'more finding')}; `-o yaml` lists all."
             yield insight.model_copy(update={"impact": f"{insight.impact} {note}".lstrip()})
+
+
+def _merge_unchecked_references(notices: Sequence[Insight]) -> Sequence[Insight]:
+    """Return the notices, with a single one for all the referenced objects that may be applied from elsewhere."""
+    unchecked = [notice for notice in notices if notice.unchecked_object]
+    if len(unchecked) < 2:
+        return notices
+
+    names = join_truncated(dict.fromkeys(notice.unchecked_object for notice in unchecked), MAX_FINDINGS)
+    text = f"not checked, because they may be applied from outside this tree: {names}"
+    merged = unchecked[0].model_copy(update={"what": text, "impact": "`-o yaml` lists each reference.", "commands": ()})
+    others = [notice for notice in notices if not notice.unchecked_object]
+    return sort_by_severity((*others, merged))

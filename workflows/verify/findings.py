@@ -32,6 +32,8 @@ class VerifyFinding:
     """A suggested command. It is safe to paste, because values from the tree are quoted."""
     missing_kind: str = field(default="", compare=False)
     """The kind of the object that a dangling reference names."""
+    unchecked_object: str = field(default="", compare=False)
+    """The target of a reference, if the finding only says that it may be applied from elsewhere."""
 
     @property
     def message(self) -> str:

@@ -57,4 +57,5 @@ def report_unchecked_reference(reference: TemplateReference, why: str) -> Verify
     namespace = shell.name_or_placeholder(reference.namespace, "NAMESPACE")
     command = f"kubectl -n {namespace} get {kind} {shell.name_or_placeholder(reference.name)}"
     text = f"refers to {reference}, which cannot be checked: {why}"
-    return make_warning("reference", reference.referrer, reference.place, text, next=command)
+    warning = make_warning("reference", reference.referrer, reference.place, text, next=command)
+    return replace(warning, unchecked_object=str(reference))
