@@ -6,6 +6,7 @@ image:                           # replace it with your own: docs/install.md
 
 enforce: true
 protect: strict
+tryHooks: true
 bundle: true
 syncPeriod: 1m                   # what `capi-rollout install` sets on Cluster API's controllers
 
@@ -19,6 +20,8 @@ preconditions:
   references: true
   localVolumes: true
   allVolumes: true
+  workloads: true
+  images: true
   talosctl: {tag: v1.12.6}
 
 defaults:

@@ -91,3 +91,7 @@ def test_export_prints_them_beside_its_output(config: Any, expected: str, tmp_pa
     result = CliRunner().invoke(app, ["export", "--site", str(path), "-o", "json"])
     assert result.exit_code == 0
     assert (expected in result.stderr, expected in result.stdout) == (True, False)
+
+
+def test_homelab_example_has_every_safeguard_too() -> None:
+    assert list(describe_disabled_safeguards(Site.load(ROOT / "examples/homelab/rollout.yaml"))) == []
