@@ -120,7 +120,10 @@ def test_export_lists_the_resources_that_the_user_must_add_to_their_own_kustomiz
     assert (result.exit_code, result.stdout) == (3, "")
     assert "error: 1 of your kustomizations" in result.stderr
     (todo,) = json.loads(run("export", "-o", "json").stdout)["kustomizations"]
-    assert todo["add"]["resources"] == ["capi-rollout-workflowtemplate.yaml"]
+    assert todo["add"]["resources"] == [
+        "capi-rollout-workflowtemplate.yaml",
+        "capi-rollout-drill-workflowtemplate.yaml",
+    ]
     assert mine.read_text() == "resources: [argo.yaml]\n"
     mine.write_text(": [")
     result = run("export")
