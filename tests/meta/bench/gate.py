@@ -1,7 +1,7 @@
 """`scripts/bench --cluster`: measure the cost of enforce mode on the real controllers. It only prints figures.
 
 The controllers run as the installation guide leaves them: Argo with its default requeue time, and Cluster API with a
-sync period of one minute.
+sync period of one minute. The gated clusters have the safeguards that `install` writes, except for `images`.
 """
 
 import os
@@ -11,13 +11,18 @@ from contextlib import ExitStack
 from itertools import pairwise
 from statistics import median
 
+import yaml
+
+from ci.cluster import images, pods
+from ci.cluster.settings import pins
 from tests.meta.bench.gate_load import admission, requests_per_minute
 from tests.meta.bench.labs import INSTANCE, connected, default_requeue_time, delays, labs, sync_period
 from tests.meta.bench.table import Row, seconds
 from tests.system.cluster.gate.hooked import hooks
 from tests.system.cluster.gate.lab import CP, WEB, Lab
 from tests.system.cluster.gate.verdict import Verdict
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.management import ROOT, Object, wait_for
+from tests.system.cluster.stand_in import stand_in
 
 POOLS = {CP: 3, WEB: 3}
 
@@ -62,13 +67,25 @@ def rollouts(gated: dict[str, Lab], ungated: Lab) -> Iterator[Row]:
     yield Row("load average over 5 and 15 minutes", "{1:.1f}, {2:.1f}".format(*os.getloadavg()))
 
 
+def safeguards() -> Object:
+    """Return those of the example, which a test compares with a new installation's. No registry can be reached."""
+    example = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+    pods.import_images([images.talosctl_archive()])
+    talosctl = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
+    preconditions = example["preconditions"] | {"images": False, "talosctl": talosctl}
+    return {"protect": example["protect"], "tryHooks": example["tryHooks"], "preconditions": preconditions}
+
+
 def bench() -> Iterator[Row]:
     with connected() as management, ExitStack() as stack:
         stack.enter_context(default_requeue_time(management))
         stack.enter_context(sync_period("1m"))
-        own = {"argo": {"instanceID": INSTANCE}, "syncPeriod": "1m"}
+        own = {"argo": {"instanceID": INSTANCE}, "syncPeriod": "1m"} | safeguards()
         options = {"settings": own}, {"settings": own | hooks("beforeMachine", "afterMachine")}, {"enforce": False}
         plain, hooked, ungated = stack.enter_context(labs(management, POOLS, options))
+        for lab in plain, hooked:
+            workload, server = stack.enter_context(stand_in(management, lab.namespace, lab.site.parent / "workload"))
+            lab.cli("connect", "--server", server, "--workload-kubeconfig", str(workload), "--yes")
         yield from admission(plain, ungated)
         yield from rollouts({"without hooks": plain, "with two hooks": hooked}, ungated)
         yield from requests_per_minute(plain)

@@ -45,6 +45,11 @@ class Api:
         merge = "application/merge-patch+json"
         self._ask("patch", kind, name=name, namespace=namespace, body=change, content_type=merge, **options)
 
+    def patch_status(self, kind: str, name: str, status: Object, namespace: str) -> None:
+        subresource, merge = self._resource(kind).subresources["status"], "application/merge-patch+json"
+        body = {"status": status}
+        self._send("patch", subresource, name=name, namespace=namespace, body=body, content_type=merge).drain_conn()
+
     def delete_all(self, kind: str, namespace: str, **selectors: str) -> None:
         """Delete all objects that match `label_selector` or `field_selector`, without waiting."""
         self._ask("delete", kind, namespace=namespace, **selectors)
