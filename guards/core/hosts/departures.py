@@ -133,10 +133,18 @@ def _had_permits_lapsed(poll: Poll, host: FreedHost, record: Replacement, left_a
         if permit.kind == MACHINE and permit.name == host.machine_name:
             permits.append(permit)
         elif pool and any(is_permit_for(permit, machine_set) for machine_set in pool.machine_sets):
-            if find_pool_able_to_use(permit, poll.snapshot) is None:
+            if find_pool_able_to_use(permit, poll.snapshot) is None and not _has_same_override(poll, permit):
                 return False  # the MachineSet's controller has used it
             permits.append(permit)
     return bool(permits) and all(_had_lapsed_by(permit, left_at) for permit in permits)
+
+
+def _has_same_override(poll: Poll, permit: Permit) -> bool:
+    """Return whether an override, even an expired one, allowed the same write. The controller may have used that."""
+    for override in gate_of(poll.snapshot).overrides:
+        if (override.name, override.as_permit.generation) == (permit.name, permit.generation):
+            return True
+    return False
 
 
 def _had_lapsed_by(permit: Permit, time: datetime) -> bool:

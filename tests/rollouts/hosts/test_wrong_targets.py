@@ -264,3 +264,16 @@ def test_later_run_without_the_setting_does_not_act_on_the_record():
     lab.rerun(WATCHED, rebootFreed="false", waive="host-power")
     assert lab.reboot_requests == {}
     assert lab.freed.uuid in lab.pages[0].text
+
+
+def test_host_is_not_rebooted_if_an_override_removed_its_machine_after_the_permit_had_lapsed():
+    lab = Scene()
+    lab.stall("w")
+    lab.run(until=lambda: lab.grants)
+    lab.stop_run()
+    lab.advance(150)
+    lab.override("w-1")
+    lab.advance(90)
+    lab.run(300, acknowledge="true")
+    assert "w-1" in lab.removed
+    assert lab.reboot_requests == {}
