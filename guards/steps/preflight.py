@@ -90,7 +90,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             result = _finish(environment, poll, result)
             if result.decision in _PASSING_DECISIONS and can_record_request:
                 _lift_stop(environment, poller, poll)
-            if result.exit is Exit.REFUSED and parameters.repair and is_request_recorded:
+            if result.exit is Exit.REFUSED and is_request_recorded:
                 _record_last_copies(environment, poller, poll)
             return with_start_advice(environment.cluster, poll, result, lease_state)
 
@@ -112,10 +112,7 @@ def _lift_stop(environment: Environment, poller: Poller, poll: Poll) -> None:
 
 
 def _record_last_copies(environment: Environment, poller: Poller, poll: Poll) -> None:
-    """Remember the machines that a refused repair run has found down together, as its first step would have.
-
-    Whether preflight or that step refuses depends only on how soon the Node Leases are read.
-    """
+    """Remember the machines that a refused run has found down together, as its first step would have."""
     if names := last_copy_names(poll):
         poller.call_with_retries(lambda: add_last_copies(environment.cluster, poll.parameters, names))
 

@@ -308,6 +308,17 @@ def test_it_stays_if_the_stray_node_turns_out_to_be_its_own_and_looks_as_if_it_w
     assert world.permitted == ["a-1"]
 
 
+def test_it_stays_although_preflight_refused_the_only_run_that_saw_both_down():
+    world = Outage({"a": 3}, connected=True, copies=2, unchecked=True, rebuild=2)
+    world.git.commit("a")
+    world.fail("a-1", "a-2")
+    assert world.run(seconds=300).sentence.startswith("refused:")
+    faults.delete(world.cluster, "a-1")
+    world.cluster.advance(900)
+    world.run("--acknowledge", seconds=400)
+    assert "a-2" not in world.permitted
+
+
 def test_remediation_does_not_delete_it():
     lab = Lab(workers={"a": 2, "b": 1}, remediator=True)
     lab.scale("b", 2)
