@@ -75,7 +75,7 @@ hooks:
   means: The Secrets that your hooks use exist, and their PersistentVolumeClaims are bound.
   do: Create the named Secret or volume.
 image:
-  means: A pod has already run the orchestrator's image, and no Node's latest pod has failed to execute it.
+  means: A step has run the orchestrator's image to its end, and no Node has since failed to pull or execute it.
   do: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets. If the image cannot execute, build it for every
     Node's architecture, and give it a new tag.
 last-event:

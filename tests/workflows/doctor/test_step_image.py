@@ -56,6 +56,8 @@ def check(*pods: Object) -> ResultRow:
     [
         pod(OTHER_ARCHITECTURE, minute=1),
         pod(ended(64, 'failed to find name in PATH: exec: "python": executable file not found in $PATH'), minute=1),
+        pod(ended(1, "/usr/local/bin/python: No module named guards"), minute=1),
+        pod(ended(128, "exec /usr/local/bin/python: permission denied", "StartError"), minute=1),
         pod(ended(127), minute=1),
         pod(ended(132), minute=1),
         pod(waiting("ErrImagePull", "failed to pull and unpack image: no match for platform in manifest"), minute=1),
@@ -106,3 +108,27 @@ def test_container_that_never_started_proves_nothing(unstarted: Object, cause: s
     assert row.severity == "bad"
     assert cause in row.message
     assert "describe pod" in row.next_command
+
+
+@pytest.mark.parametrize(
+    "ambiguous",
+    [
+        pod(ended(1), minute=1),
+        pod(ended(139), minute=1),
+        pod(ended(255, reason="Unknown"), minute=1),
+        pod(ended(137, reason="ContainerStatusUnknown"), minute=1),
+        pod({"running": {}}, minute=1),
+        pod({}, minute=1) | {"status": {"phase": "Failed", "reason": "Evicted"}},
+    ],
+)
+def test_ambiguous_ending_neither_proves_nor_clears_nor_fails(ambiguous: Object) -> None:
+    assert check(ambiguous).severity == "unknown"
+    assert check(pod(OTHER_ARCHITECTURE), ambiguous).severity == "bad"
+    assert check(pod(WORKS), ambiguous).severity == "good"
+
+
+def test_node_that_cannot_pull_fails_until_it_has_run_the_image() -> None:
+    pods = pod(WORKS), pod(waiting("ImagePullBackOff", "Back-off pulling image"), node="b", minute=1)
+    row = check(*pods)
+    assert (row.severity, row.next_command) == ("bad", "kubectl -n argo describe pod p1")
+    assert check(*pods, pod(WORKS, node="b", minute=2)).severity == "good"

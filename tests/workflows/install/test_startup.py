@@ -24,7 +24,7 @@ def test_install_waits_for_the_first_pod_of_the_run_that_its_trigger_starts(
     with closing(Installation(site)) as management:
         container = management.the("Pod", "capi-homelab")["status"]["containerStatuses"][0]
         container["state"] = {"waiting": {"reason": "PodInitializing"}}
-        monkeypatch.setattr(Client, "wait", lambda *_: container.update(state={"running": {}}))
+        monkeypatch.setattr(Client, "wait", lambda *_: container.update(state={"terminated": {"exitCode": 0}}))
         with closing(Client(connect(str(kubeconfig(tmp_path / "config", management.url))))) as client:
             findings = setup.check_installation(client, site)
     assert [row.severity for check, row in findings if check.name == "image"] == [Severity.GOOD]

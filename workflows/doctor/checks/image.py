@@ -20,12 +20,17 @@ from workflows.site.installation import is_placeholder_image
 _PULL_SECRET_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
 _MAX_CONDITIONS_SHOWN = 1
 
-_CANNOT_EXECUTE_MESSAGE = re.compile(r"exec format error|no match for platform|no image found in .* for arch|\bexec: ")
-"""How the kernel, containerd, CRI-O and runc report an image of another architecture, or one without the program."""
+_OWN_EXIT_CODES = frozenset(Exit) - {Exit.BUG, Exit.USAGE, Exit.CTRL_C}
+"""The exit codes that prove that a step has run. Python or Argo's executor can produce the others without it."""
+_CANNOT_EXECUTE_MESSAGE = re.compile(
+    r"exec format error|no match for platform|no image found in .* for arch|\bexec(: | /)|No module named"
+)
+"""How the kernel, the container runtimes and Python report an image of another architecture, or an incomplete one."""
 _CANNOT_EXECUTE_CODES = (64, 126, 127, 132)
 """Argo's executor exits with 64 if it cannot start the command, a loader with 126 or 127, and SIGILL gives 132."""
-_NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun", "ContainerStatusUnknown")
-"""The reasons of a terminated container that may never have had a process."""
+_CANNOT_PULL_REASONS = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
+_NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun")
+"""The reasons of a terminated container that has never had a process."""
 _REBUILD = (
     "build the image for every Node's architecture (docs/install.md), and push it under a new tag,\n"
     "because Nodes keep the old one; set image.tag in rollout.yaml, then\n"
@@ -66,41 +71,55 @@ def check_pull_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
 def check_step_image(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Check that a pod has already run the step image. Only that proves that the Nodes can pull and execute it.
 
-    Nodes can differ in architecture and in what they have cached under a tag. So a failure to execute the image counts
-    until a later pod has run it on the same Node.
+    Only an exit code of our own is proof. Any other ending, such as a crash or a power cut, proves and clears nothing.
+    Nodes can differ in architecture and in what they have cached under a tag. So a failure to pull or execute the image
+    counts until a later pod has run it on the same Node.
     """
     images = _step_images(facts)
     pods = facts.list_objects(POD, facts.site.argo.namespace)
     proven_node = None
     unstarted_container = None
+    inconclusive_container = None
     failure_by_node: dict[str, ResultRow] = {}
     for pod in sorted(pods, key=lambda pod: get_str(pod, "metadata", "creationTimestamp")):
         node = get_str(pod, "spec", "nodeName")
         for container in _step_containers(pod, images):
-            if _cannot_execute(container):
+            if _has_run_step(container):
+                failure_by_node.pop(node, None)
+                proven_node = node
+            elif _cannot_execute(container):
                 cause = f"{describe_object(pod)}: {_describe_state(container.state)}"
                 failure_by_node[node] = failure_row(f"{' '.join(images)} cannot execute on {node}; {cause}", _REBUILD)
                 break
-            if _has_started(container.state):
-                failure_by_node.pop(node, None)
-                proven_node = node
-            else:
+            elif get_str(container.state, "waiting", "reason") in _CANNOT_PULL_REASONS:
+                failure_by_node[node] = _report_start_failure(container)
+                break
+            elif _is_unstarted(container):
                 unstarted_container = container
+            else:
+                inconclusive_container = container
 
-    placeholders = [image for image in images if is_placeholder_image(image)]
     if failure_by_node:
         yield from failure_by_node.values()
     elif proven_node is not None:
         yield good(f"{' '.join(images)}, ran on {proven_node}")
     elif unstarted_container:
         yield _report_start_failure(unstarted_container)
-    elif placeholders:
-        fix = "set image in rollout.yaml, then capi-rollout export"
-        yield warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
     else:
-        drill = cli_hint("drill", facts.site.clusters[0].name)
-        subject = " ".join(images) or "the image"
-        yield warning_row(f"no pod has run {subject} yet", drill)
+        yield _report_unproven(facts, images, inconclusive_container)
+
+
+def _report_unproven(facts: DoctorFacts, images: list[str], container: _Container | None) -> ResultRow:
+    """Return the warning for an image that has neither run nor failed. `container` is the latest attempt, if any."""
+    drill = cli_hint("drill", facts.site.clusters[0].name)
+    subject = " ".join(images) or "the image"
+    if container:
+        cause = f"{describe_object(container.pod)}: {_describe_state(container.state) or 'no result'}"
+        return warning_row(f"no pod has proved that {subject} works; {cause}", drill)
+    if placeholders := [image for image in images if is_placeholder_image(image)]:
+        fix = "set image in rollout.yaml, then capi-rollout export"
+        return warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
+    return warning_row(f"no pod has run {subject} yet", drill)
 
 
 def _step_images(facts: DoctorFacts) -> list[str]:
@@ -130,11 +149,14 @@ def _step_containers(pod: Object, images: list[str]) -> Iterator[_Container]:
                 yield _Container(pod, states.get(get_str(container, "name"), {}), is_init=field == "initContainers")
 
 
+def _has_run_step(container: _Container) -> bool:
+    """An init container runs only Python, and a running container may be only Argo's executor."""
+    return not container.is_init and get_int(container.state, "terminated", "exitCode") in _OWN_EXIT_CODES
+
+
 def _cannot_execute(container: _Container) -> bool:
     state = container.state
     exit_code = get_int(state, "terminated", "exitCode")
-    if exit_code in tuple(Exit) and exit_code != Exit.BUG:
-        return False  # the step has run, and its message may quote another program's error
     if _CANNOT_EXECUTE_MESSAGE.search(_describe_state(state)):
         return True
     if container.is_init and get_str(state, "terminated", "reason") == "Error" and exit_code in (1, 255):
@@ -142,10 +164,13 @@ def _cannot_execute(container: _Container) -> bool:
     return exit_code in _CANNOT_EXECUTE_CODES
 
 
-def _has_started(state: Object) -> bool:
+def _is_unstarted(container: _Container) -> bool:
+    state = container.state
+    if get_str(container.pod, "status", "reason"):
+        return False  # the kubelet has evicted the pod, or its Node has shut down
     if "terminated" in state:
-        return get_str(state, "terminated", "reason") not in _NEVER_STARTED_REASONS
-    return "running" in state
+        return get_str(state, "terminated", "reason") in _NEVER_STARTED_REASONS
+    return "running" not in state
 
 
 def _describe_state(state: Object) -> str:
