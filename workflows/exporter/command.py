@@ -29,7 +29,7 @@ examples:
   capi-rollout export           write the files that changed
   capi-rollout export --check   exit with code 3 if a file is out of date
   capi-rollout export --diff    the same, and print a diff
-  capi-rollout export --image   after changing image.tag
+  capi-rollout export --image   after changing the image
   capi-rollout export --only homelab-workers
   capi-rollout export --site ~/gitops/rollout.yaml"""
 
@@ -44,7 +44,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     only: Annotated[
         str | None, typer.Option(metavar="POOL", help="Update only this control plane or MachineDeployment.")
     ] = None,
-    image: Annotated[bool, typer.Option("--image", help="Also update the image tag in your kustomization.")] = False,
+    image: Annotated[bool, typer.Option("--image", help="Also update the image in your kustomization.")] = False,
     output: OutputOption = OutputFormat.TABLE,
 ) -> None:
     """Generate the kustomize overlay (WorkflowTemplate, trigger, RBAC, pools) from the config file.

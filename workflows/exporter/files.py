@@ -38,6 +38,7 @@ from workflows.exporter.gate_notes import collect_gate_notes
 from workflows.exporter.hand_written import (
     Kustomizations,
     Todo,
+    after_changes,
     image_pin_changes,
     kustomization_notes,
     read_kustomizations,
@@ -154,6 +155,7 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     if not check:
         write_changes(root, changes_on_disk)
 
+    user_kustomizations = after_changes(user_kustomizations, changes)
     todos = tuple(required_edits(site, user_kustomizations, paths_after_export, text_by_path))
     templates = _parse_templates_if_hooks(site, text_by_path)
     notes = (*patch_report.warnings, *_collect_notes(site, root, user_kustomizations, changes, templates))

@@ -1,9 +1,10 @@
 """Check the kustomizations that the user maintains against the exported files.
 
 `export` never overwrites such a file. It reports each required edit as a `Todo`, and optional ones as notes. The only
-part that it edits, and only with `--image`, is the pin: the tag or digest of the step image under `images:`.
+part that it edits, and only with `--image`, is the step image's entry under `images:`.
 """
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -12,6 +13,8 @@ from typing import NamedTuple
 
 import yaml
 
+from guards.kube.fields import get_list, get_str
+from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
 from workflows.exporter import moves
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import read_normalized
@@ -26,9 +29,9 @@ from workflows.exporter.overlay import (
 from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.installation import LEGACY_DEFAULT_IMAGE
+from workflows.site.installation import LEGACY_DEFAULT_IMAGE, PLACEHOLDER_IMAGE
 from workflows.yamls import plain as yamls
-from workflows.yamls.header import GENERATED_HEADER
+from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
 
 class Kustomization(NamedTuple):
@@ -155,6 +158,8 @@ def image_pin_changes(
     """
     for path, content in user_kustomizations.values():
         entries = kustomize.find_image_entries(content, site.image.name)
+        if may_update and not entries:
+            yield from _image_name_changes(site, root, Kustomization(path, content))
         versions = [kustomize.pinned_version(entry) for entry in entries]
         other_versions = [version for version in versions if version and version != site.image.pin]
         if not other_versions:
@@ -163,6 +168,46 @@ def image_pin_changes(
             raise OtherImage(path, other_versions[0], site.image)
         old = read_normalized(root / path) or ""
         yield Change(path, old, kustomize.replace_image_pin(old, site.image))
+
+
+def _image_name_changes(site: Site, root: Path, kustomization: Kustomization) -> Iterator[Change]:
+    """Yield the edit that gives the entry of the last exported step image, or of the placeholder, the new image.
+
+    An entry with `newName` is the user's own replacement, and would redirect the new image too, so it is left alone.
+    """
+    path, content = kustomization
+    if path.parent != TEMPLATE_PATH.parent:
+        return
+    for name in (_read_exported_image_name(root), PLACEHOLDER_IMAGE):
+        entries = kustomize.find_image_entries(content, name)
+        if entries and not any("newName" in entry for entry in entries):
+            old = read_normalized(root / path) or ""
+            renamed = kustomize.rename_image(old, name, site.image.name)
+            yield Change(path, old, kustomize.replace_image_pin(renamed, site.image))
+            return
+
+
+def _read_exported_image_name(root: Path) -> str:
+    """Return the name of the step image in the WorkflowTemplate on disk, or "" if there is none."""
+    try:
+        exported = yamls.load(read_normalized(root / TEMPLATE_PATH) or "")
+    except yaml.YAMLError:
+        return ""
+    for template in get_list(exported or {}, "spec", "templates"):
+        reference = get_str(template, "script", "image")
+        if reference and not get_str(template, "name").startswith(HOOK_TEMPLATE_PREFIX):
+            return re.sub(r"(:[^:/@]+)?(@.*)?$", "", reference, count=1)
+    return ""
+
+
+def after_changes(user_kustomizations: Kustomizations, changes: list[Change]) -> Kustomizations:
+    """Return the kustomizations as they will be once the changes are written."""
+    text_by_path = {change.path: change.new for change in changes}
+    updated = dict(user_kustomizations)
+    for default_path, (path, _) in user_kustomizations.items():
+        if text := text_by_path.get(path):
+            updated[default_path] = Kustomization(path, _parse_kustomization(path, text))
+    return updated
 
 
 def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iterator[str]:

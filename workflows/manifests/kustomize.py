@@ -124,6 +124,16 @@ def replace_image_pin(text: str, image: Image) -> str:
     return "".join(lines)
 
 
+def rename_image(text: str, old_name: str, new_name: str) -> str:
+    """Return the kustomization's text with another name in the `images:` entries for `old_name`."""
+    lines = text.splitlines(keepends=True)
+    for entry in next(parse_documents(text, "")).items("images"):
+        node = entry.at("name")
+        if node and entry.text("name") == old_name:
+            lines[node.place.line - 1] = lines[node.place.line - 1].replace(old_name, new_name, 1)
+    return "".join(lines)
+
+
 def missing_entries(required: Manifest, actual: Manifest) -> Manifest:
     """Compare two kustomizations, and return the list entries that are in `required` but not in `actual`.
 

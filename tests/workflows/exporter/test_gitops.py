@@ -282,3 +282,22 @@ def test_export_asks_the_user_to_add_the_secret_generator_to_the_kustomization_o
     (todo,) = export(site.model_copy(update={"secrets": rich_site.secrets}), tmp_path).todos
 
     assert todo.add == {"generators": ["capi-rollout-secret-generator.yaml"]}
+
+
+@pytest.mark.thorough
+def test_export_with_image_follows_a_new_image_name_unless_the_user_replaces_the_old_one(
+    site: Site, tmp_path: Path
+) -> None:
+    def named(name: str) -> Site:
+        return site.model_copy(update={"image": site.image.model_copy(update={"name": name, "tag": "2"})})
+
+    mine = tmp_path / MANAGEMENT / "argo-workflows/kustomization.yaml"
+    export(site, tmp_path)
+    for name in ("registry.test:5000/first", "registry.test/second"):
+        assert export(named(name), tmp_path, image=True).todos == ()
+        assert yaml.safe_load(mine.read_text())["images"] == [{"name": name, "newTag": "2"}]
+        assert f"{name}:2" in mine.with_name("capi-rollout-workflowtemplate.yaml").read_text()
+
+    mine.write_text(mirrored := mine.read_text() + "  newName: mirror.test/second\n")
+    (todo,) = export(named("registry.test/third"), tmp_path, image=True).todos
+    assert (list(todo.add), mine.read_text()) == (["images"], mirrored)
