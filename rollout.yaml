@@ -5,9 +5,9 @@
 argo:
   namespace: argo              # WorkflowTemplate, runs, Sensor and EventSource live here
 
-image:                         # a placeholder; `capi-rollout install` writes the real one (docs/install.md)
+image:                         # a placeholder; set the one that you have pushed (docs/install.md)
   name: registry.example.org/capi-rollout/guards
-  tag: "0.2.0"                 # after a change: export --image writes it into argo-workflows/kustomization.yaml
+  tag: "0.2.0"                 # export --image writes a new name or tag into argo-workflows/kustomization.yaml
   # digest: sha256:…           # pin it in production
 
 enforce: true                  # hold each machine until a run permits its removal; false, without `protect`: only watch
@@ -21,6 +21,7 @@ preconditions:                 # verified before each permit: docs/checks.md#pre
   hosts: true                  # each freed host comes back; one without a BMC needs `rebootFreed`, below
   talosctl: {tag: v1.13.9}     # the Talos configuration is valid; `capi-rollout doctor` checks the tag
   images: true                 # the images of a new machine exist; the pods must reach its installer image
+bundle: true                   # export overlay/install, which `install` needs unless you pass --no-apply
 
 defaults:                      # for pools that do not set these keys
   version: v1.36.1             # Kubernetes

@@ -42,7 +42,7 @@ preconditions:               # verified before each permit: docs/checks.md#preco
 {talosctl_line}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image
   # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
-bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD must be installed first
+bundle: {bundle:<20} # export overlay/install, which `install` needs unless you pass --no-apply
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too
 {clusters}
