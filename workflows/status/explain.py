@@ -20,6 +20,7 @@ from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies
 from workflows.live.insights import collect_notices
+from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 from workflows.status.rollout_details import machine_lines, progress_lines
 from workflows.status.rollout_state import describe_rollout
@@ -124,6 +125,10 @@ def _lead_with_missing_copies(usual: _Draft, missing_copies: Sequence[Insight]) 
 
 def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[str]:
     notice_lines = [line for notice in notices for line in _details_of(notice)]
+    # The notice about a stop also lists the open replacements, which may have notices of their own.
+    for record in known_open_replacements(situation):
+        if any(line.startswith(describe_replacement(record)) for line in notice_lines):
+            notice_lines = [line for line in notice_lines if not line.startswith(f"{record} is unfinished")]
     return [*notice_lines, *machine_lines(situation), *progress_lines(situation)]
 
 

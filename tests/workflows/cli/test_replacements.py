@@ -154,3 +154,14 @@ def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(
     commands = [command for each in insights(lab, "check") for command in each["commands"]]
     assert f"argo resume -n argo {RUN}" in commands
     assert any("gate skip" in command and LAST in command for command in commands)
+
+
+def test_explain_lists_an_open_replacement_once_after_a_stop(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    old = f"{FIRST}-1"
+    supervise(lab, 30, lambda: lab.person.find("Machine", old) is not None)
+    lab.cli("stop")
+    lab.person.drop_workflow(RUN)
+    details = lab.cli("explain").stdout.partition("Details:")[2]
+    assert "[stopped]" in details
+    assert details.count(f"replacement of {old}") == 1
