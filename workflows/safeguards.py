@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from guards.core.wording import join_truncated
 from guards.flags import read_parameters
 from guards.kube.capi.control_planes import registry
-from guards.parameters import Parameters
+from guards.parameters import Parameters, Scope
 from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from workflows.site import Cluster, Site
@@ -25,7 +25,7 @@ NO_BMC_NOTE = (
 
 
 def find_disabled_safeguards(
-    parameters: Parameters, *, is_protected: bool, is_strict: bool, tries_hooks: bool, can_check_hosts: bool = True
+    parameters: Parameters, *, is_protected: bool, is_strict: bool, tries_hooks: bool, can_check_hosts: bool
 ) -> tuple[str, ...]:
     """Return the keys that are off. In watch mode that is only `enforce`, because the others depend on it."""
     if not parameters.enforce:
@@ -76,6 +76,8 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
             tries_hooks=site.try_hooks,
             can_check_hosts=any((each.group, each.templates) in INVENTORY_READERS for each in cluster.infrastructure),
         )
+        if ungated_pools := _find_ungated_pools(site, cluster):
+            keys += (f"the gate for {', '.join(ungated_pools)}",)
         names_by_keys.setdefault(keys, []).append(f"{cluster.namespace}/{cluster.name}")
 
     for keys, names in names_by_keys.items():
@@ -85,6 +87,15 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
         if "enforce" in keys:
             line += " (watch mode: there is no gate, and Cluster API replaces machines at its own pace)"
         yield line if len(names_by_keys) == 1 else f"{join_truncated(names)}: {line}"
+
+
+def _find_ungated_pools(site: Site, cluster: Cluster) -> tuple[str, ...]:
+    """Return the keys of the pools that need no permits although the cluster is in enforce mode."""
+    if not site.enforces(cluster):
+        return ()
+    if site.adapter_of(cluster) is None and not cluster.exempt.control_plane:
+        return (Scope.CONTROL_PLANE, *cluster.exempt.keys)
+    return cluster.exempt.keys
 
 
 def describe_safeguard_needs(site: Site) -> Iterator[str]:

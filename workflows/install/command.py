@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from guards.core.wording import join_truncated
 from guards.exits import Exit
 from workflows.terminal.console import (
     OutputFormat,
@@ -114,13 +115,28 @@ def install(  # noqa: PLR0913 - a parameter is a flag
             print_message("\n".join([*merge_notes(plan.notes), "There is nothing to change."]))
         if applies:
             _run_doctor(client, plan)
+            print_message("Installed. Next:")
+        else:
+            print_message(f"{_describe_unapplied(client, plan)} Next:")
 
-    if applies:
-        print_message("Installed. Next:")
-    else:
-        print_message("Nothing is gated until the manifests are applied. Next:")
     for number, step in enumerate(_next_steps(plan, site, applies=applies), 1):
         print_message(f"  {number}. {step}")
+
+
+def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
+    """Return a sentence on what is gated after `install --no-apply`."""
+    from workflows.install.gates import find_gated_clusters
+
+    if not plan.site.enforced:
+        return "This config file gates nothing (watch mode)."
+    gated = find_gated_clusters(client, plan.site)
+    if not gated:
+        return "Nothing is gated until the manifests are applied."
+    ungated = [cluster for cluster in plan.site.enforced if (cluster.namespace, cluster.name) not in gated]
+    if ungated:
+        names = join_truncated(f"{cluster.namespace}/{cluster.name}" for cluster in ungated)
+        return f"There is no gate for {names} until the manifests are applied."
+    return "The gate is installed already. Any change to the manifests takes effect once they are applied."
 
 
 def _next_steps(plan: "InstallPlan", path: Path, *, applies: bool) -> Iterator[str]:

@@ -2,6 +2,7 @@
 
 from guards.core.gate.machines.accounting import gate_of
 from guards.kube.fields import get_label
+from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.storage import parse_storage
 from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.live.base_document import Document
@@ -32,6 +33,9 @@ def summarize_safeguards(situation: Situation) -> Safeguards | None:
         is_protected=get_label(permit, BUDGET_LABEL) is not None,
         is_strict=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
         tries_hooks=situation.mode.has_hook_trials,
+        can_check_hosts=any(
+            pool.infrastructure_provider in INVENTORY_READERS for pool in situation.poll.snapshot.pools
+        ),
     )
     storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
     return Safeguards(off=disabled_keys, storage=tuple(storage))

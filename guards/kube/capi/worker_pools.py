@@ -67,6 +67,10 @@ def build_worker_pool(deployment: ParsedPool, owners: WorkerOwners, cluster_topo
         machine_sets=tuple(_sets_oldest_first(deployment, owners)),
         is_topology_managed=cluster_topology is not None and bool(deployment.topology_name),
         pending_upgrade_message=pending_upgrade,
+        infrastructure_provider=(
+            deployment.template.infrastructure_ref.group,
+            deployment.template.infrastructure_ref.kind,
+        ),
         pending_template_fingerprint=pending_template,
         joins_with_kubeadm=deployment.template.bootstrap_ref.kind == KUBEADM.bootstrap_template.name,
         template_fingerprint=template_fingerprint(deployment.template, deployment.rollout_after),

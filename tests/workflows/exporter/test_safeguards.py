@@ -34,8 +34,8 @@ def test_example_has_the_safeguards_of_a_new_config_file() -> None:
     site = example()
     kind = infrastructure_kind("MetalMachine", "infrastructure.cluster.x-k8s.io", "v1alpha3")
     cluster = found.Cluster("default", "homelab", (kind,), talos_release=(1, 13, 9))
-    new = yaml.safe_load(text.site(found.Runs("argo"), [cluster], site.image, bundle=False))
-    for key in ("enforce", "protect", "tryHooks", "preconditions", "hosts"):
+    new = yaml.safe_load(text.site(found.Runs("argo"), [cluster], site.image, bundle=True))
+    for key in ("bundle", "enforce", "protect", "tryHooks", "preconditions", "hosts"):
         assert EXAMPLE[key] == new[key], key
     assert (site.backstop, list(describe_disabled_safeguards(site))) == (False, [])
 
@@ -55,6 +55,12 @@ def test_broken_daemon_set_costs_the_example_one_machine() -> None:
         ({"preconditions": PRECONDITIONS | {"hosts": False}}, [OFF + "preconditions.hosts"]),
         ({"preconditions": PRECONDITIONS | {"hosts": False}, "hosts": {"rebootFreed": True}}, []),
         ({"preconditions": PRECONDITIONS | {"hosts": False}, "clusters": [DOCKER]}, []),
+        ({"clusters": [DOCKER | {"exempt": {"controlPlane": True}}]}, [OFF + "the gate for control-plane"]),
+        ({"clusters": [DOCKER | {"controlPlaneProvider": "other"}]}, [OFF + "the gate for control-plane"]),
+        (
+            {"protect": False, "clusters": [DOCKER | {"exempt": {"machineDeployments": ["cloud"]}}]},
+            [OFF + "protect, the gate for workers/cloud"],
+        ),
         ({"tryHooks": False}, []),
         ({"tryHooks": False, "hooks": HOOKS}, [OFF + "tryHooks"]),
         ({"protect": False, "clusters": [HOMELAB, DOCKER]}, [OFF + "protect"]),

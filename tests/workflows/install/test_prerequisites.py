@@ -5,6 +5,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
+import yaml
 
 from guards.exits import Exit
 from tests.support.cli.fakeapi import status
@@ -210,3 +211,31 @@ def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_it_lacks(
     config = Path("rollout.yaml")
     config.write_text(config.read_text().replace("workloads: true", "workloads: false"))
     assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr
+
+
+def test_no_apply_says_what_is_gated(run: Run, install: Run, cluster: Installation) -> None:
+    run("init", *IMAGE)
+    assert "Nothing is gated until the manifests are applied" in install("--no-apply", "--yes").stderr
+
+    policies = Path("overlay/management/capi-rollout/gate-policy.yaml").read_text()
+    config = Path("rollout.yaml")
+    enforced = config.read_text()
+    config.write_text(enforced.replace("enforce: true", "enforce: false").replace("protect: strict", "protect: false"))
+    assert "gates nothing (watch mode)" in install("--no-apply", "--yes").stderr
+
+    config.write_text(enforced)
+    cluster.objects += yaml.safe_load_all(policies)
+    assert "The gate is installed already" in install("--no-apply", "--yes").stderr
+
+
+@pytest.mark.parametrize(("kind", "off"), [("MetalMachine", ["preconditions.hosts"]), ("DevMachine", [])])
+def test_status_misses_the_host_check_only_for_a_provider_that_has_one(
+    run: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch, kind: str, off: list[str]
+) -> None:
+    run("init", *IMAGE)
+    config = Path("rollout.yaml")
+    config.write_text(config.read_text().replace("hosts: true", "hosts: false"))
+    cluster.apply(load(config))
+    inventory = {("infrastructure.cluster.x-k8s.io", f"{kind}Template"): None}
+    monkeypatch.setattr("workflows.live.safeguards.INVENTORY_READERS", inventory)
+    assert json.loads(run("status", "-o", "json").stdout)["safeguards"]["off"] == off
