@@ -68,7 +68,20 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
         return "a hook failed"
     if "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements, run):
         return "a machine that was down together with another goes only by name"
+    is_machine_finished = not any(each.is_open(run.ended) for each in replacements)
+    if run.named and "[stopped]" in run.message and _follows_a_stop(run, history) and is_machine_finished:
+        return "a retry finishes its machine, and ends no stop"
     return next(filter(None, (obstacle(state, history, replacements) for state in last)), "")
+
+
+def _follows_a_stop(run: Run, history: History) -> bool:
+    """Return whether a run was stopped before this one, and only repairs, retries and refused runs came between."""
+    for earlier in reversed([each for each in history.runs if each.started < run.started]):
+        if earlier.outcome == "stopped":
+            return True
+        if not (earlier.repair or earlier.named or earlier.outcome == "refused"):
+            return False
+    return False
 
 
 def _was_down_with_another(now: State, history: History, replacements: list[Replacement], run: Run) -> bool:
