@@ -18,7 +18,7 @@ from tests.system.cluster.crds import schemaless
 from tests.system.cluster.gate.lab import CLUSTER, CP, Lab
 from tests.system.cluster.gate.layout import Layout
 from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.management import Management, Object
+from tests.system.cluster.management import Management, Object, wait_for
 from tests.system.cluster.private_api import issuing_tokens, private_api
 
 METAL, INFRASTRUCTURE = "metal.sidero.dev/v1alpha2", "infrastructure.cluster.x-k8s.io/v1alpha3"
@@ -65,6 +65,10 @@ class Host:
 
 
 def hosts_of_machines(lab: Lab) -> dict[str, Host]:
+    def have_addresses() -> bool:  # a Machine can be available before Cluster API has copied them
+        return all(machine["status"].get("addresses") for machine in lab.seen.machines)
+
+    wait_for("the addresses of the Machines", have_addresses)
     hosts = {}
     for machine in lab.seen.machines:
         status = machine["status"]

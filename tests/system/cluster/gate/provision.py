@@ -174,6 +174,9 @@ def _remove(management: Management, namespace: str) -> None:
     for cluster in management.list("clusters", namespace):  # for `protect: strict`
         head = cluster["metadata"]
         management.run("sh", "-c", deletion.allow_deletion_command(namespace, head["name"], head["uid"]), check=False)
+    # The controllers here have no ServiceAccounts, so `protect` would reject their deletion of the pools.
+    protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
+    management.kubectl("delete", f"validatingadmissionpolicybinding/{protect}.{CLUSTER}", "--ignore-not-found")
     management.kubectl("-n", namespace, "delete", "workflows,clusters", "--all", "--wait=false")
     try:
         wait_for(
@@ -183,8 +186,7 @@ def _remove(management: Management, namespace: str) -> None:
         raise AssertionError(f"{error}; {_describe_deletions(management, namespace)}") from None
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
-    protect, scale = f"capi-rollout-protect.{namespace}", f"capi-rollout-protect-scale.{namespace}"
     kept = deletion.policy_name(namespace), namespaces.policy_name(namespace)
-    gate += [f"validatingadmissionpolicybinding/{name}" for name in (f"{protect}.{CLUSTER}", scale, *kept)]
+    gate += [f"validatingadmissionpolicybinding/{name}" for name in (scale, *kept)]
     gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, *kept)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")
