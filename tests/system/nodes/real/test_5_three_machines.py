@@ -157,11 +157,12 @@ def test_commit_that_breaks_the_daemonset_costs_one_machine_and_is_reverted(lab:
         pod = wait_for("the DaemonSet keeps crashing", lambda: crashing_driver(lab), 1500)
         broken = pod["spec"]["nodeName"]
         assert holds(lab.workload.get(f"node/{broken}"), "Ready")
-        hold = f"default/driver does not work on the new Node; pod {pod['metadata']['name']} on Node {broken}"
-        wait_for("the run names the pod", lambda: hold in run.output)
+        driver, agent = pod["metadata"]["name"], f"agent-{broken}"
+        wait_for("the run names a pod", lambda: re.search(f"pod ({driver}|{agent}) on Node {broken}", run.output))
         advice = explain(lab)
-        assert f"describe pod {pod['metadata']['name']}" in advice
-        assert f"agent-{broken}" in advice
+        assert re.search(f"describe pod ({driver}|{agent})", advice)
+        assert "DaemonSet default/driver does not work on the new Node" in advice
+        assert "StaticPod default/agent does not work on the new Node" in advice
 
         # A run that keeps waiting would finish the revert without any command.
         assert lab.shell("capi-rollout stop").wait() == 0
