@@ -95,6 +95,7 @@ def test_osd_on_lvm_is_identified_without_a_label(disk: Path) -> None:
     assert shell(f'{search}; wipefs "$DISK"', disk).stdout == ""
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("settings", "code"), [("{}", 4), (TIMEOUTS, 0)], ids=["default", "documented"])
 def test_run_outlasts_a_wipe_of_three_hours_only_with_the_documented_timeouts(
     settings: str, code: int, tmp_path: Path

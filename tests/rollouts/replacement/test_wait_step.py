@@ -383,6 +383,7 @@ def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_cluster
     assert lab.grants[0].at < 2 * HOUR + 120
 
 
+@pytest.mark.deep
 @pytest.mark.thorough
 def test_approval_reminder_is_sent_within_an_hour_and_then_daily():
     lab = Watched("w")

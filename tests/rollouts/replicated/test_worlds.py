@@ -95,13 +95,15 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
     [
         pytest.param(92, id="control-plane successor that was never Ready"),
         pytest.param(353, id="mark left on a recovered worker"),
-        pytest.param(417, id="approval that is not requested while a machine is down"),
-        pytest.param(564, id="lost host that fails the check, and that no controller asks to remove"),
+        pytest.param(417, id="approval that is not requested while a machine is down", marks=pytest.mark.deep),
+        pytest.param(
+            564, id="lost host that fails the check, and that no controller asks to remove", marks=pytest.mark.deep
+        ),
         pytest.param(875, id="repair that needs heartbeats beside an approval"),
-        pytest.param(1017, id="empty worker behind the control plane's failing check"),
+        pytest.param(1017, id="empty worker behind the control plane's failing check", marks=pytest.mark.deep),
         pytest.param(1395, id="run printed by a repair run that had nothing to do"),
         pytest.param(1603, id="run printed by a run that timed out"),
-        pytest.param(1738, id="member that must be deleted by hand before the workers"),
+        pytest.param(1738, id="member that must be deleted by hand before the workers", marks=pytest.mark.deep),
         pytest.param(1850, id="pressure after an in-place update"),
     ],
 )
@@ -126,14 +128,18 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
         pytest.param(665, id="the gate is not called down just after a run's last write"),
-        pytest.param(1086, id="the Lease of a predecessor's Node casts no doubt on its successor"),
+        pytest.param(
+            1086, id="the Lease of a predecessor's Node casts no doubt on its successor", marks=pytest.mark.deep
+        ),
         pytest.param(1119, id="a repair run waits for the second of two named machines"),
         pytest.param(1218, id="a worker is retried after the control plane's upgrade has begun"),
         pytest.param(1460, id="a deadlock that outlasts a remedy pages again"),
         pytest.param(1525, id="slow requests are no deadlock"),
-        pytest.param(1560, id="talosctl is not pointed at a machine without an address"),
-        pytest.param(1887, id="a repair run removes the empty workers before a failed hook ends it"),
-        pytest.param(1895, id="machines fail after a run has written its message"),
+        pytest.param(1560, id="talosctl is not pointed at a machine without an address", marks=pytest.mark.deep),
+        pytest.param(
+            1887, id="a repair run removes the empty workers before a failed hook ends it", marks=pytest.mark.deep
+        ),
+        pytest.param(1895, id="machines fail after a run has written its message", marks=pytest.mark.deep),
         pytest.param(1944, id="an upgrade cycle offers no override while a successor may not work"),
     ],
 )

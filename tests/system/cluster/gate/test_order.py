@@ -19,6 +19,7 @@ def with_late_nodes(new_lab: NewLab, pools: dict[str, int] = POOLS) -> Lab:
     return lab
 
 
+@pytest.mark.deep
 def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(new_lab: NewLab) -> None:
     def roll() -> Lab:
         lab = with_late_nodes(new_lab, {CP: 3, WEB: 1})

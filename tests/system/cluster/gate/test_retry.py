@@ -75,6 +75,7 @@ def assert_only_the_operator_sees_the_log(lab: Lab, watch: CompletedProcess[str]
     assert LOGGED not in stored
 
 
+@pytest.mark.deep
 def test_hook_that_fails_on_the_successor_is_deferred_after_a_revert(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=hooks("afterMachine"))
     direct(lab, afterMachine="fail")
