@@ -81,7 +81,10 @@ class Volume:
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
     is_retained: bool = False
-    """Whether its claim is gone, and its reclaim policy keeps the data on purpose."""
+    """Whether its claim is gone, and its reclaim policy keeps the data on purpose.
+
+    Such a volume is Released or Failed, or Available while somebody binds it to a new claim of that name.
+    """
     created_at: datetime | None = None
 
 
@@ -134,7 +137,7 @@ def read_volume(manifest: Object) -> Volume:
         node_affinity_terms=tuple(map(parse_affinity_term, terms)),
         storage_class=get_str(manifest, "spec", "storageClassName"),
         source=_parse_source(manifest),
-        is_retained=bool(claim) and phase in ("Released", "Failed") and keeps_data,
+        is_retained=bool(claim) and phase in _UNBOUND_PHASES and keeps_data,
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
     )
 

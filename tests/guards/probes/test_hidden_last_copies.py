@@ -116,7 +116,7 @@ def release(world, claim, spec, policy="Retain", phase="Released"):
     return world.add(VOLUMES, f"old-{claim}", spec=spec, status={"phase": phase})
 
 
-@pytest.mark.parametrize("phase", ["Released", "Failed"])
+@pytest.mark.parametrize("phase", ["Released", "Failed", "Available"])
 @pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
 @pytest.mark.parametrize("source", [LOCAL_PATH, csi("topolvm.io") | FAST], ids=["local-path", "TopoLVM"])
 def test_retained_volume_holds_until_it_is_deleted_waived_or_disposable(world, source, state, phase):
