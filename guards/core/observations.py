@@ -162,25 +162,28 @@ class PinnedPool:
 
 MachineSpec = Mapping[str, str]
 """What a pool's machines are to become, by part. It has no UID, generation or replicas, so it survives a restore."""
+PENDING_VERSION = "upgrade"
+"""The part of a `MachineSpec` that has the version which a ClusterClass is yet to give the pool."""
 _SPEC_PART_LENGTH = 12
 
 
 def machine_spec(snapshot: Snapshot, pool: Pool) -> MachineSpec:
     """Return the parts of the pool's spec that are known now."""
-    topology = snapshot.cluster.topology
-    if (
-        topology
-        and (pool.pending_upgrade_message or pool.scope is Scope.CONTROL_PLANE)
-        and pool.version != topology.version
-    ):
-        # Cluster API will rewrite the pool without another commit, and may rotate its templates as it does.
-        return {"version": topology.version}
     parts = pool.spec_parts or {"template": pool.template_fingerprint}
-    return {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
+    spec = {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
+    topology = snapshot.cluster.topology
+    follows_topology = pool.pending_upgrade_message or pool.scope is Scope.CONTROL_PLANE
+    if topology and follows_topology and pool.version != topology.version:
+        spec[PENDING_VERSION] = topology.version
+    return spec
 
 
 def is_same_spec(earlier: MachineSpec, later: MachineSpec) -> bool:
     """Compare the parts that both know. A configuration that was read at another API version is unknown."""
+    if PENDING_VERSION in later:
+        return later[PENDING_VERSION] == earlier.get(PENDING_VERSION, earlier["version"])
+    if later["version"] == earlier.get(PENDING_VERSION):
+        return True  # Cluster API has rewritten the pool without another commit, and may have rotated its templates
     return all(later.get(part, value) == value for part, value in earlier.items())
 
 

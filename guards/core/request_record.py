@@ -27,7 +27,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
-from guards.core.observations import MachineSpec, Stop, is_same_spec, machine_spec
+from guards.core.observations import PENDING_VERSION, MachineSpec, Stop, is_same_spec, machine_spec
 from guards.parameters import SCOPES, Scope
 from guards.shared.stored import stored_as
 
@@ -119,7 +119,7 @@ class RolloutRequest:
     no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0
     """The number of consecutive backstop runs before this one that replaced no machine."""
     pools: Mapping[str, tuple[int, MachineSpec]] = field(default_factory=dict)
-    """The generation and the spec of each pool when it began, by `Pool.reference`."""
+    """The generation and the spec of each pool when it began, by `Pool.reference`. See `with_observed_specs`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -260,15 +260,35 @@ def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot,
     return is_edit_later and pool.generation == generation + 1 and not is_same_spec(spec, machine_spec(snapshot, pool))
 
 
+def with_observed_specs(record: RequestRecord, snapshot: Snapshot, generations: Mapping[str, int]) -> RequestRecord:
+    """Note the current specs that the request's run has observed, given their generations by pool UID.
+
+    Those are older than its stop, even if a new label has moved `Pool.spec_changed_at` since.
+    """
+    if record.request is None:
+        return record
+    pools = dict(record.request.pools)
+    for pool in snapshot.pools:
+        if generations.get(pool.uid) == pool.generation:
+            pools[pool.reference] = (pool.generation, machine_spec(snapshot, pool))
+    return replace(record, request=replace(record.request, pools=pools))
+
+
 def with_current_specs(record: RequestRecord, snapshot: Snapshot) -> RequestRecord:
     """End the stop of each pool that has a new spec, for good. For the others, add the parts that are known by now."""
     if record.stop is None:
         return record
     specs = dict(record.stop.specs)
     for pool in snapshot.pools:
-        stopped_spec = specs.pop(pool.reference, None)
+        stopped_spec = specs.get(pool.reference)
         current_spec = machine_spec(snapshot, pool)
-        if stopped_spec is not None and is_same_spec(stopped_spec, current_spec):
+        if stopped_spec is None or PENDING_VERSION in current_spec:
+            continue  # a pending version may be reverted before the pool gets it
+        if not is_same_spec(stopped_spec, current_spec):
+            del specs[pool.reference]
+        elif current_spec["version"] == stopped_spec.get(PENDING_VERSION):
+            specs[pool.reference] = current_spec
+        else:
             specs[pool.reference] = {**current_spec, **stopped_spec}
     return replace(record, stop=replace(record.stop, specs=specs))
 

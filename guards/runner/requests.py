@@ -21,6 +21,7 @@ from guards.core.request_record import (
     is_request_of_run,
     with_current_specs,
     with_ending,
+    with_observed_specs,
     with_stop,
 )
 from guards.core.requests.admission import decline_unrequested_run, refuse_run_of_older_workflow
@@ -110,8 +111,11 @@ def with_missed_ending(
 
     submission = record.request.submission
     last_seen_at = record.request.started_at
+    ended_record = record
     if last_run and last_run.run_uid == submission.uid:
         last_seen_at = last_run.recorded_at
+        if snapshot:
+            ended_record = with_observed_specs(record, snapshot, last_run.pool_generations)
 
     try:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, submission.name)
@@ -121,7 +125,7 @@ def with_missed_ending(
     # The run's Workflow is gone. Treat that as a deliberate stop, since nothing shows that it was an accident.
     if get_str(workflow, "metadata", "uid") != submission.uid:
         return with_ending(
-            record, submission.uid, Ending.STOPPED, _last_held_at(cluster, parameters, last_seen_at), snapshot
+            ended_record, submission.uid, Ending.STOPPED, _last_held_at(cluster, parameters, last_seen_at), snapshot
         )
     if not _has_ended(workflow):
         return record
@@ -130,7 +134,7 @@ def with_missed_ending(
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
     ending = classify_ending(workflow, result, last_run, ended_at)
-    return with_ending(record, submission.uid, ending, ended_at, snapshot)
+    return with_ending(ended_record, submission.uid, ending, ended_at, snapshot)
 
 
 def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_at: datetime) -> datetime:

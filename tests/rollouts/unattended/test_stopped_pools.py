@@ -87,8 +87,9 @@ def test_a_new_spec_ends_the_stop(install, how):
     assert site.converged
 
 
+@pytest.mark.parametrize("is_relabelled", [False, True])
 @pytest.mark.parametrize("how", ["terminate", "delete"])
-def test_a_stop_that_is_noticed_late_covers_a_commit_during_the_run(install, how):
+def test_a_stop_that_is_noticed_late_covers_a_commit_during_the_run(install, how, is_relabelled):
     site = install(None)
     site.push("cp", "w")
     site.until_removed()
@@ -96,6 +97,9 @@ def test_a_stop_that_is_noticed_late_covers_a_commit_during_the_run(install, how
     run = site.until_removed()
     getattr(run, how)()
     site.live(PASS)
+    if is_relabelled:  # moves the time in managedFields, but not the generation
+        site.pool("w").spec_changed_at = site.now()
+        site.touch(site.pool("w"))
     site.push("cp")
     settle(site)
     assert set(CP) <= set(site.removed)
