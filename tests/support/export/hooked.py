@@ -10,7 +10,8 @@ from workflows.manifests import hooks
 from workflows.site import Site
 from workflows.yamls import plain
 
-EXAMPLE = Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml"
+ROOT = Path(__file__).parents[3]
+EXAMPLE = ROOT / "tests/support/defaults/rollout.yaml"
 IMPORTS = "from hera.workflows import *\nfrom hera.shared import global_config\n"
 NOTIFY = {"name": "notify", "container": {"image": "curl:8", "command": ["curl"]}}
 DRAIN = {"name": "drain", "templateRef": {"name": "ops", "template": "drain"}, "inputs": ["machine", "node"]}
