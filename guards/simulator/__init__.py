@@ -3,9 +3,11 @@
 `Simulation` implements the interfaces in `guards.kube.ports`, and `SimulatedTalos` the one in `guards.talos.ports`.
 The simulator serves API objects as JSON and shares no field paths with the parsers, so that it exposes a wrong path.
 
-It has three layers. `ClusterState` holds the objects as *records*, `World` adds the controllers that change them, and
-`Simulation` adds the API. The `wire` modules render records as JSON. A controller calls `touch` to publish a change of
-a record, and `schedule_reconcile` to wake a pool's controller.
+Read its three layers in this order: `state` holds the objects as `records`, `world` adds the `controllers` that change
+them, and `simulation` adds the API, for which `wire` renders the records as JSON. `faults` and `etcd_faults` break a
+cluster at once, and `rehearsals` composes the named scenarios from them.
+
+`admission` is a copy of the gate's policy. Change both, and add a row to `tests/support/admission/table.py`.
 """
 
 from guards.simulator.simulation import Simulation

@@ -1,9 +1,9 @@
 """The admission policy of enforce mode, evaluated against the API server's cached copy of the RolloutPermit.
 
 Before a simulated controller removes a machine, it calls one of the `admits_` methods, where a real one would send a
-request. The write is admitted if a permit or an operator's override covers it, or if its pool is exempt.
-`Grants` holds the permits and overrides that apply. Policy decisions pass through `_apply_binding`, because a missing
-binding or RolloutPermit takes precedence over them.
+request. The write is admitted if its pool is exempt, or if one of the `Grants` covers it: a permit, which a run grants,
+or an override, which an operator sets. Policy decisions pass through `_apply_binding`, because a missing binding or
+RolloutPermit takes precedence over them.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,6 @@ from datetime import datetime
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
 from guards.shared.strict import ScaleDownGatedPools
-from guards.simulator.grants import Grants, unrevoked_permits
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 
 ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
@@ -33,6 +32,31 @@ class PermitRevision:
     written_at_second: float
     resource_version: int
     status: Object | None
+
+
+@dataclass(frozen=True, slots=True)
+class Grants:
+    """The permits and overrides that are in effect for one request."""
+
+    permits: list[Object]
+    overrides: Object
+    """The overrides by KIND/NAME."""
+
+    def allow_removal(self, machine: MachineRecord) -> bool:
+        """Return whether an unused entry names this control-plane Machine."""
+        return any(_is_unspent(entry, machine) for entry in self._entries_for(machine))
+
+    def allow_scale_down(self, machine_set: MachineSetRecord, replicas: int, ready: int) -> bool:
+        """Return whether an entry names this MachineSet, with a `floor` of at most `replicas`."""
+        return any(_covers_scale_down(entry, machine_set, replicas, ready) for entry in self._entries_for(machine_set))
+
+    def _entries_for(self, record: ObjectRecord) -> list[Object]:
+        entries = list(self.permits)
+        override = self.overrides.get(f"{record.kind}/{record.name}")
+        if override is not None:
+            # An override without a UID applies to whichever object has the name.
+            entries.append({"uid": record.uid} | override)
+        return [entry for entry in entries if entry["uid"] == record.uid]
 
 
 class Admission:
@@ -166,7 +190,7 @@ class Admission:
         permit cannot be used for a newer spec.
         """
         expiries = [status.get("currentSetsExpireAt")]
-        for permit in unrevoked_permits(status):
+        for permit in _unrevoked_permits(status):
             if permit["kind"] == "MachineSet":
                 expiries.append(permit.get("expiresAt"))
         return all(self._has_expired(expiry) for expiry in expiries)
@@ -180,7 +204,7 @@ class Admission:
         status = self.cached_revision.status or {}
         overrides = status.get("overrides") or {}
         return Grants(
-            permits=[permit for permit in unrevoked_permits(status) if not self._has_expired(permit.get("expiresAt"))],
+            permits=[permit for permit in _unrevoked_permits(status) if not self._has_expired(permit.get("expiresAt"))],
             overrides={key: entry for key, entry in overrides.items() if not self._has_expired(entry.get("expiresAt"))},
         )
 
@@ -193,7 +217,7 @@ class Admission:
         overrides = status.get("overrides") or {}
         if self.is_expiry_enforced:
             overrides = {key: entry for key, entry in overrides.items() if "expiresAt" not in entry}
-        return Grants(unrevoked_permits(status), overrides)
+        return Grants(_unrevoked_permits(status), overrides)
 
     def _is_ungated(self, owner: ObjectRecord | None, grants: Grants) -> bool:
         """Return whether this owner, or one above it, is exempt or has an override."""
@@ -222,7 +246,7 @@ class Admission:
         old_expiries = {}
         for permit in old.get("permits") or []:
             old_expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
-        for permit in unrevoked_permits(status):
+        for permit in _unrevoked_permits(status):
             old_expiry = old_expiries.get((permit["uid"], permit.get("grantedAt")))
             if self._has_expired(old_expiry) and permit.get("expiresAt") != old_expiry:
                 return True
@@ -242,3 +266,26 @@ class Admission:
 def _is_marked_for_remediation(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
     return machine.has_condition("HealthCheckSucceeded", "False") and machine.has_condition("OwnerRemediated", "False")
+
+
+def _unrevoked_permits(status: Object) -> list[Object]:
+    return [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]
+
+
+def _covers_scale_down(entry: Object, machine_set: MachineSetRecord, replicas: int, ready: int) -> bool:
+    # An entry is void if the MachineSet's spec or its Ready count has changed since the grant.
+    if entry.get("generation") != machine_set.generation:
+        return False
+    if "ready" in entry and entry["ready"] != ready:
+        return False
+    lowest_permitted: int = entry["floor"]
+    return replicas >= lowest_permitted
+
+
+def _is_unspent(entry: Object, machine: MachineRecord) -> bool:
+    updating = machine.conditions.get("Updating")
+    granted_at = entry.get("grantedAt") or entry.get("at")  # of a permit, or of an override
+    if not granted_at or not updating:
+        return True
+    # If an in-place update has begun or ended since the grant, that update has used the permit.
+    return updating.last_transition_at < datetime.fromisoformat(granted_at)

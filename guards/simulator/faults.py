@@ -6,8 +6,8 @@ Each function changes the simulated cluster at once. Unless stated otherwise, `n
 from typing import TYPE_CHECKING
 
 from guards.core.evidence import NoAnswerReason
-from guards.simulator import deletion, lifecycle, machine_creation, machine_status
 from guards.simulator.conditions import PRE_TERMINATE_HOOK
+from guards.simulator.controllers import lifecycle, machine_status
 from guards.simulator.records import Condition, MachineRecord, Node, RebootFault
 from guards.simulator.state import PAUSED_ANNOTATION
 from guards.simulator.stored import StoredObject
@@ -103,7 +103,7 @@ def restore_workload_api(world: World) -> None:
 
 def delete(world: World, name: str) -> None:
     """Delete a Machine, as an operator would."""
-    deletion.delete_machine(world, get_machine(world, name))
+    lifecycle.delete_machine(world, get_machine(world, name))
 
 
 def make_deletion_hang(world: World, name: str) -> None:
@@ -116,7 +116,7 @@ def make_deletion_hang(world: World, name: str) -> None:
 
 def remove_finalizer(world: World, name: str) -> None:
     """Remove the finalizer of the named Machine's infrastructure object, which ends a stuck deletion."""
-    deletion.remove_finalizer(world, get_machine(world, name))
+    lifecycle.remove_finalizer(world, get_machine(world, name))
 
 
 def add_stuck_hook(world: World, name: str) -> None:
@@ -147,7 +147,7 @@ def break_infrastructure(world: World, name: str) -> None:
 def add_orphan_machine(world: World) -> None:
     """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
-    orphan = machine_creation.create_machine(world, pool, pool.template, owner=pool)
+    orphan = lifecycle.create_machine(world, pool, pool.template, owner=pool)
     orphan.owner = None
     lifecycle.put_into_service(world, orphan)
     world.etcd.leave(orphan)

@@ -4,7 +4,8 @@ The production steps run against a `Simulation` as they would against an API ser
 state and the controllers, and keeps each Kubernetes object as a Python *record*.
 This module adds the API on top. A request such as `get` takes three steps:
 
-1. `_admit_request` fails if the API is unreachable, the kind is not served, or RBAC forbids the request.
+1. `_admit_request` fails if the API is unreachable, the kind is not served, or RBAC forbids the request. A run has the
+   permissions of the Roles that `export` writes.
 2. `_get_record` finds the record.
 3. `_render_at_version` turns the record into the JSON of the served API version. A `StoredObject`, such as a Lease, is
    a record that no simulated controller manages, and keeps the body that a client has written.
@@ -16,21 +17,25 @@ that set contains a watched kind.
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
-from guards.kube.access import Kind, pluralize_kind
+from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, Kind, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
-from guards.kube.rbac import RUN_RULES, RbacRule
+from guards.kube.rbac import RUN_RULES, RbacRule, cluster_rbac_rules, rbac_rules_for
+from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.shared.values import Boot
-from guards.simulator import deletion, gaps, permits, stored, wire_community
+from guards.simulator import permits, stored
+from guards.simulator.controllers import lifecycle
 from guards.simulator.records import MachineRecord, ObjectRecord
-from guards.simulator.render import render
-from guards.simulator.roles import cluster_namespace_rules
 from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.stored import StoredObject, render_stored
 from guards.simulator.volume import Volume
-from guards.simulator.wire import api_version
+from guards.simulator.wire import community
+from guards.simulator.wire import render as gaps
+from guards.simulator.wire.objects import api_version
+from guards.simulator.wire.render import render
 from guards.simulator.world import World
 
 T = TypeVar("T")
@@ -47,6 +52,10 @@ CAPI_KINDS = frozenset(("Cluster", "Machine", "MachineSet", "MachineDeployment",
 TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate"))
 KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfigTemplate"))
 METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
+
+INFRASTRUCTURE_MACHINES = ((INFRA_GROUP, "metalmachines"),)
+"""The API group and the resource name of the simulated infrastructure machines."""
+KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
 
 
 class _CachedObject(NamedTuple):
@@ -201,7 +210,7 @@ class Simulation(World):
 
         self.api_deleted_uids.append(uid)
         self.etcd.record_takedown(record)
-        deletion.delete_machine(self, record)
+        lifecycle.delete_machine(self, record)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         for kind in kinds:
@@ -214,7 +223,7 @@ class Simulation(World):
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
             for record in self.records_of_kind(kind):
                 if kind in self.talos_kinds_at_v1beta1:
-                    objects.append(self._render_at_version(record, wire_community.VERSION))
+                    objects.append(self._render_at_version(record, community.VERSION))
                 else:
                     objects.append(self._render(record))
         return tuple(objects)
@@ -276,7 +285,7 @@ class Simulation(World):
         group, version = self._default_group_version(kind.name)
         if kind.name in self.talos_kinds_at_v1beta1:
             # Two versions are served, so the client gets the one that it lists first.
-            served = (version, wire_community.VERSION)
+            served = (version, community.VERSION)
             version = next((accepted for accepted in kind.versions if accepted in served), version)
 
         if version is None or group != kind.group or version not in kind.versions:
@@ -302,7 +311,7 @@ class Simulation(World):
         """Return the rules of the Roles that `export` writes for this namespace."""
         rules: tuple[RbacRule, ...] = ()
         if namespace == self.namespace:
-            rules += cluster_namespace_rules(self, self.rbac_provider, remediator=self.has_remediator_role)
+            rules += _cluster_namespace_rules(self, self.rbac_provider, remediator=self.has_remediator_role)
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules
@@ -310,8 +319,8 @@ class Simulation(World):
     def _render_at_version(self, record: ObjectRecord, version: str) -> Object:
         """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
         rendered = self._render(record)
-        if record.kind in TALOS_KINDS and version == wire_community.VERSION:
-            return wire_community.convert_to_v1beta1(record, rendered, self.namespace)
+        if record.kind in TALOS_KINDS and version == community.VERSION:
+            return community.convert_to_v1beta1(record, rendered, self.namespace)
         return rendered
 
     def _render(self, record: ObjectRecord) -> Object:
@@ -352,3 +361,23 @@ def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
         if not matches:
             return False
     return True
+
+
+def _cluster_namespace_rules(world: World, provider: str, *, remediator: bool) -> tuple[RbacRule, ...]:
+    """Return the rules of the Role in the Cluster's namespace.
+
+    `provider` is the `controlPlaneProvider` for which the Role was exported. If `remediator` is true, the run uses the
+    ServiceAccount that may also delete Machines.
+    """
+    leases = tuple(lease_name(cluster.name) for cluster in world.records_of_kind("Cluster"))
+    permits: tuple[str, ...] = ()
+    if world.enforce:
+        leases += (attention_lease_name(world.cluster.name),)
+        permits = (permit_name(world.cluster.name),)
+
+    build_rules = partial(cluster_rbac_rules, INFRASTRUCTURE_MACHINES, leases, remediator=remediator, permits=permits)
+    if provider == KUBEADM:
+        return build_rules(providers=(KUBEADM_CONTROL_PLANE,))
+    if provider == COMMUNITY:
+        return build_rules() + rbac_rules_for((EVENT,), READ_VERBS)  # this provider reports a held deletion in an Event
+    return build_rules()

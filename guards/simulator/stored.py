@@ -1,17 +1,18 @@
-"""Simulated validation and storage of client-written objects, such as Leases and Events."""
+"""Simulated validation and storage of objects that no controller manages, such as Leases and Events."""
 
 import re
 from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Any
 
 from guards.kube.access import Kind
 from guards.kube.errors import Conflict, Invalid
 from guards.kube.ports import Object
-from guards.simulator.records import ObjectRecord
+from guards.simulator.records import MachineRecord, ObjectRecord
 from guards.simulator.state import ClusterState
-from guards.simulator.wire import format_timestamp
+from guards.simulator.wire.objects import format_timestamp
 
 _RFC_1123_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
@@ -28,6 +29,9 @@ _LEASE_VALIDATORS: dict[str, Callable[[Any], object]] = {
     "strategy": lambda value: isinstance(value, str),
 }
 """A validator for each field of a Lease's spec."""
+
+EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
+"""The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -172,3 +176,39 @@ def render_stored(record: StoredObject, api_version: str) -> Object:
     if record.annotations:
         metadata["annotations"] = dict(record.annotations)
     return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata} | deepcopy(record.body)
+
+
+def emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note: str) -> None:
+    """Create a warning Event about the Machine, or count a repetition of it."""
+    name = f"{machine.name}.{reason.lower()}"
+    event = world.find("Event", name)
+    if isinstance(event, StoredObject):
+        _count_repetition(world, event)
+    else:
+        event = StoredObject(
+            kind="Event",
+            name=name,
+            uid=world.make_uid("Event", name),
+            created_at=world.wall_clock(),
+            namespace=world.namespace,
+            body={},
+        )
+        regarding = {"kind": "Machine", "namespace": world.namespace, "name": machine.name, "uid": machine.uid}
+        body = {"type": "Warning", "reason": reason, "note": note, "eventTime": _now(world), "regarding": regarding}
+        store(world, event, {"metadata": {}, **body})
+
+
+def _count_repetition(world: ClusterState, event: StoredObject) -> None:
+    series = event.body.get("series")
+    count = 1  # an Event has no series until it recurs
+    if series:
+        written_at = datetime.fromisoformat(series["lastObservedTime"])
+        if world.wall_clock() - written_at < EVENT_REFRESH_INTERVAL:
+            return
+        count = series["count"]
+    event.body["series"] = {"count": count + 1, "lastObservedTime": _now(world)}
+    world.touch(event)
+
+
+def _now(world: ClusterState) -> str:
+    return f"{world.wall_clock():%Y-%m-%dT%H:%M:%S.%fZ}"

@@ -21,10 +21,10 @@ from guards.core.evidence import (
     TalosTarget,
 )
 from guards.parameters import RebootMode
-from guards.simulator import lifecycle
+from guards.simulator.controllers import lifecycle
 from guards.simulator.etcd import EtcdMember
 from guards.simulator.records import MachineRecord, RebootFault
-from guards.simulator.wire_machines import TALOS_VERSION
+from guards.simulator.wire.machines import TALOS_VERSION
 from guards.simulator.world import World
 from guards.talos.ports import BadCredential, NotConnected, OutcomeUnknown, RequestRejected, TalosError
 

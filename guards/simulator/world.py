@@ -1,4 +1,7 @@
-"""The running simulated cluster: its state, its controllers, and the controls that tests and scenarios use."""
+"""The running simulated cluster: its state, its controllers, and the controls that tests and scenarios use.
+
+In its initial state, every machine is already in service.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -6,22 +9,16 @@ from datetime import UTC, datetime
 from typing import Any
 
 from guards.shared.naming import NUDGE_ANNOTATION
-from guards.simulator import lifecycle, machine_status, permits
+from guards.simulator import permits
 from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
-from guards.simulator.community import reconcile_community
-from guards.simulator.control_plane import add_pre_terminate_hooks
-from guards.simulator.deployments import machine_sets_of, reconcile_deployment
+from guards.simulator.controllers import lifecycle, machine_status
+from guards.simulator.controllers.community import reconcile_community
+from guards.simulator.controllers.control_plane import add_pre_terminate_hooks
+from guards.simulator.controllers.deployments import create_machine_set, machine_sets_of, reconcile_deployment
+from guards.simulator.controllers.kubeadm import reconcile_kubeadm
+from guards.simulator.controllers.siderolabs import reconcile_control_plane
 from guards.simulator.engine import Action
-from guards.simulator.founding import (
-    CREATION_INTERVAL_SECONDS,
-    INITIAL_TEMPLATE,
-    create_cluster,
-    create_control_plane,
-    create_workers,
-)
-from guards.simulator.kubeadm import reconcile_kubeadm
-from guards.simulator.records import MachineRecord, PoolRecord
-from guards.simulator.siderolabs import reconcile_control_plane
+from guards.simulator.records import ClusterRecord, Condition, MachineRecord, ObjectRecord, PoolRecord, Template
 from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, ClusterState
 from guards.simulator.timing import METAL, Timings
 
@@ -32,6 +29,10 @@ MIN_AGE_SECONDS = 86_400.0
 RECONCILERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
 PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 """The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
+
+INITIAL_TEMPLATE = Template(version="v1.35.0", config="1", infrastructure="metal-1")
+_CREATION_INTERVAL_SECONDS = 600
+"""Seconds between the creation of two initial machines."""
 
 
 class World(ClusterState):
@@ -69,7 +70,7 @@ class World(ClusterState):
             workers = {f"{cluster}-workers": 3}
 
         # The cluster is created in the past, and the simulation then advances to second 0.
-        creation_seconds = CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
+        creation_seconds = _CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
         settled_seconds = MIN_AGE_SECONDS / 2  # even in a large cluster, the newest machine is this old
         age_seconds = max(MIN_AGE_SECONDS, creation_seconds + settled_seconds)
         self.engine.elapsed_seconds = -age_seconds
@@ -84,9 +85,9 @@ class World(ClusterState):
         self.enforce = enforce
         self.provider = provider
 
-        self.cluster = create_cluster(self, cluster, control_plane or f"{cluster}-cp")
-        self.control_plane = create_control_plane(self, control_planes, version)
-        create_workers(self, workers, version)
+        self.cluster = _create_cluster(self, cluster, control_plane or f"{cluster}-cp")
+        self.control_plane = _create_control_plane(self, control_planes, version)
+        _create_workers(self, workers, version)
 
         if provider in PRE_TERMINATE_HOOKS:
             add_pre_terminate_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
@@ -220,3 +221,70 @@ class World(ClusterState):
         replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
         machines = [machine for machine in self.machines() if machine.pool.scope == scope]
         return replicas - sum(machine.is_serving for machine in machines)
+
+
+def _create_cluster(world: ClusterState, name: str, control_plane: str) -> ClusterRecord:
+    """Add a Cluster whose workload API is reachable. `control_plane` is the name of its control plane."""
+    kind = "KubeadmControlPlane" if world.provider == KUBEADM else "TalosControlPlane"
+    cluster = ClusterRecord(
+        kind="Cluster",
+        name=name,
+        uid=world.make_uid("Cluster", name),
+        created_at=world.wall_clock(),
+        control_plane=control_plane,
+        control_plane_kind=kind,
+        remote_connection_probe=Condition("True", "ProbeSucceeded", "", world.wall_clock()),
+    )
+    cluster.labels["cluster.x-k8s.io/cluster-name"] = name
+    world.add(cluster)
+    return cluster
+
+
+def _create_control_plane(world: ClusterState, replicas: int, version: str) -> PoolRecord:
+    """Add the control plane that the Cluster references, with Ready machines."""
+    template = replace(INITIAL_TEMPLATE, version=version)
+    pool = _create_pool(
+        world,
+        kind=world.cluster.control_plane_kind,
+        name=world.cluster.control_plane,
+        replicas=replicas,
+        template=template,
+    )
+    _create_machines(world, pool, owner=pool)
+    return pool
+
+
+def _create_workers(world: ClusterState, workers: Mapping[str, int], version: str) -> None:
+    """Create the initial MachineDeployments from a mapping of name to replicas."""
+    for deployment, replicas in workers.items():
+        template = replace(INITIAL_TEMPLATE, version=version, config=f"{deployment}-1")
+        pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
+        machine_set = create_machine_set(world, pool, replicas)
+        _create_machines(world, pool, owner=machine_set)
+
+
+def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, template: Template) -> PoolRecord:
+    """Add a pool and its templates, without any machines."""
+    labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
+    pool = PoolRecord(
+        kind=kind,
+        name=name,
+        uid=world.make_uid(kind, name),
+        created_at=world.wall_clock(),
+        labels=labels,
+        owner=world.cluster,
+        replicas=replicas,
+        template=template,
+        bootstrap_kind="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
+    )
+    world.add(pool)
+    world.add_templates(pool)
+    return pool
+
+
+def _create_machines(world: ClusterState, pool: PoolRecord, owner: ObjectRecord) -> None:
+    """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
+    for _ in range(pool.replicas):
+        world.engine.elapsed_seconds += _CREATION_INTERVAL_SECONDS
+        machine = lifecycle.create_machine(world, pool, pool.template, owner)
+        lifecycle.put_into_service(world, machine)

@@ -20,11 +20,10 @@ from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.parameter_types import CanaryText, HooksText
-from guards.simulator.founding import INITIAL_TEMPLATE
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
-from guards.simulator.world import START_TIME
+from guards.simulator.world import INITIAL_TEMPLATE, START_TIME
 from workflows.site.forms import OBJECT_NAME, ConfigSection, Provider, Version
 from workflows.site.run_values import CONFIGURABLE_PARAMETERS, RunValues
 

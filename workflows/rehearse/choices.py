@@ -19,22 +19,22 @@ class _Choice(NamedTuple):
 
 
 def scenario_names() -> list[str]:
-    from guards.simulator.catalogue import FAULTS
-    from guards.simulator.scenarios import SCENARIOS
+    from guards.simulator.rehearsals.catalogue import FAULTS
+    from guards.simulator.rehearsals.scenarios import SCENARIOS
 
     return list(dict.fromkeys((*SCENARIOS, *FAULTS)))
 
 
 def fault_names() -> list[str]:
-    from guards.simulator.catalogue import FAULTS
+    from guards.simulator.rehearsals.catalogue import FAULTS
 
     return list(FAULTS)
 
 
 def print_scenarios(output: OutputFormat) -> None:
     """Print the scenarios and faults that can be simulated on the example cluster."""
-    from guards.simulator.catalogue import FAULTS
-    from guards.simulator.scenarios import SCENARIOS
+    from guards.simulator.rehearsals.catalogue import FAULTS
+    from guards.simulator.rehearsals.scenarios import SCENARIOS
 
     scenarios = [
         _Choice(name, scenario.summary, int(scenario.expected_exit_code)) for name, scenario in SCENARIOS.items()

@@ -63,7 +63,7 @@ class CommandWithFaultList(TyperCommand):
     """
 
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
-        from guards.simulator.catalogue import FAULTS
+        from guards.simulator.rehearsals.catalogue import FAULTS
 
         ordinary = [fault for fault in FAULTS.values() if not fault.allows_remediation]
         remediated = [fault for fault in FAULTS.values() if fault.allows_remediation]

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.parameters import Parameters, Scope
-from guards.simulator.fault import FaultContext
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.fault import FaultContext
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.simulator.world import START_TIME
 from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool

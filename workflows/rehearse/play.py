@@ -11,7 +11,7 @@ from datetime import timedelta
 from guards.parameters import KNOBS, SCOPES, Parameters
 from guards.shared.check_specs import encode_checks
 from guards.shared.text import did_you_mean
-from guards.simulator.scenarios import CLUSTER, SCENARIOS
+from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
 from workflows.rehearse.slots import FrameRecorder

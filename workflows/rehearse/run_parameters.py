@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from guards.parameters import DEFAULT_REMEDIATIONS
 from guards.shared.check_specs import encode_checks
-from guards.simulator.fault import first_successor_name
+from guards.simulator.rehearsals.fault import first_successor_name
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.selection import FaultInjection
 from workflows.rehearse.surroundings import simulated_check

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from guards.parameters import Scope
 from guards.shared.text import did_you_mean
-from guards.simulator.catalogue import FAULTS
-from guards.simulator.fault import Fault
+from guards.simulator.rehearsals.catalogue import FAULTS
+from guards.simulator.rehearsals.fault import Fault
 from guards.simulator.state import KUBEADM
 from workflows.rehearse.blueprint import Blueprint, Pool
 

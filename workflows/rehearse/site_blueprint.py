@@ -5,7 +5,7 @@ a name gets three control-plane machines and one pool of three workers.
 """
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Scope
-from guards.simulator.founding import INITIAL_TEMPLATE
+from guards.simulator.world import INITIAL_TEMPLATE
 from workflows.rehearse.blueprint import (
     DEFAULT_POOL_SIZE,
     Blueprint,

@@ -15,7 +15,7 @@ from guards.library.sources import ReadOnlyCluster
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.simulator import faults
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.steps import Environment, run_step
 from tests.support.driver import run_in_order
 from tests.support.rollouts import harness

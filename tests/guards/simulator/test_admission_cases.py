@@ -7,7 +7,7 @@ import pytest
 
 from guards.kube.errors import Invalid
 from guards.simulator import LAB, Simulation
-from guards.simulator.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.records import Condition, MachineRecord, MachineSetRecord
 from tests.support.admission.case import CHANGED, DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
 from tests.support.admission.table import ADMITTED, REJECTED

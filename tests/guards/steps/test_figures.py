@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from guards.output.journal import Journal
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
 from tests.support.remediation.bench import Bench

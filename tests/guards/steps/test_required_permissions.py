@@ -16,7 +16,7 @@ from guards.kube.ports import Object
 from guards.output.journal import Journal
 from guards.parameters import Scope
 from guards.simulator import faults
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.guards.steps.test_steps import Run
 from tests.support.core.builders import NOON

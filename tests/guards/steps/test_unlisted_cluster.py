@@ -11,7 +11,7 @@ from guards.core.rollout.messages.notifications import Message, NotificationEven
 from guards.exits import Exit
 from guards.kube.rbac import RbacRule
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth

@@ -5,10 +5,11 @@ from functools import partial
 import pytest
 
 from guards.shared.naming import UPDATE_IN_PROGRESS
-from guards.simulator import community_faults, faults
+from guards.simulator import faults
 from guards.simulator.admission import ETCD_HOOK
-from guards.simulator.community_hook import CLEANUP_STARTED_ANNOTATION
-from guards.simulator.fault import hang_on_first_boot
+from guards.simulator.controllers.community import CLEANUP_STARTED_ANNOTATION
+from guards.simulator.rehearsals import community_faults
+from guards.simulator.rehearsals.fault import hang_on_first_boot
 from tests.support.rollouts.harness import CP, Cluster, Run, W
 
 pytestmark = pytest.mark.thorough

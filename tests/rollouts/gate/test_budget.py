@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
-from guards.simulator.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.simulator import gaps, lags, permit_edits

@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults
-from guards.simulator.fault import hang_on_first_boot
+from guards.simulator.rehearsals.fault import hang_on_first_boot
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, NEW, Cluster, W
 from tests.support.simulator import permit_edits

@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.simulator import community
-from guards.simulator.updates import start_update
+from guards.simulator.controllers import community
+from guards.simulator.controllers.lifecycle import start_update
 from tests.support.hooks.counted import Departure
 
 

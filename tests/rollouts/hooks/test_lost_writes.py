@@ -5,7 +5,8 @@ from random import Random
 import pytest
 
 from guards.kube.errors import Unreachable
-from guards.simulator import community, faults
+from guards.simulator import faults
+from guards.simulator.controllers import community
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.hooks.counted import BOTH, Counted, in_place

@@ -12,7 +12,7 @@ from guards.shared.hooks import Phase
 from guards.shared.refusal import Refusal, encode_refusal
 from guards.shared.remedies import safe_remedy
 from guards.shared.stages import Stage
-from guards.simulator import machine_status
+from guards.simulator.controllers import machine_status
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
 from tests.support.rollouts.lab import HOUR
 from tests.support.rollouts.watched import inputs

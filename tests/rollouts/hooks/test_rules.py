@@ -9,7 +9,8 @@ import pytest
 
 from guards.shared.hooks import HOOK_INPUTS
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, machine_status
+from guards.simulator import faults
+from guards.simulator.controllers import machine_status
 from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.support.rollouts.harness import CP, NEW, W
 from tests.support.rollouts.lab import SOAK, SOAKING, STABLE

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from guards.exits import Exit
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from tests.rollouts.oracle.disturbances import ALL
 from tests.rollouts.oracle.judge import unfinished
 from tests.rollouts.oracle.processes import Stage, play

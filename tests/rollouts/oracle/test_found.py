@@ -6,7 +6,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.simulator import Simulation, faults
-from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, SCENARIOS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, NEW_VERSION, SCENARIOS
 from tests.rollouts.oracle.processes import Run, Stage, play
 from tests.support.simulator import gaps, lags
 

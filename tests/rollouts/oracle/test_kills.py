@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from tests.rollouts.oracle.processes import Run, Stage, play
 from tests.rollouts.oracle.scenes import Scene, undisturbed
 from tests.rollouts.oracle.test_less_evidence import ACTS

@@ -2,7 +2,8 @@
 
 import pytest
 
-from guards.simulator import faults, machine_sets
+from guards.simulator import faults
+from guards.simulator.controllers import machine_sets
 from tests.rollouts.repair.outage import Outage, is_repair
 from tests.rollouts.replicated.advice import commands_in
 

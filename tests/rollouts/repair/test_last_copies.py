@@ -7,7 +7,8 @@ import pytest
 from guards.kube.errors import Unreachable
 from guards.runner.session import LeaseSession
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, machine_status
+from guards.simulator import faults
+from guards.simulator.controllers import machine_status
 from guards.simulator.records import Node
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair

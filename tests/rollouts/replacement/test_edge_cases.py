@@ -4,7 +4,8 @@ waits that restart.
 
 import pytest
 
-from guards.simulator import community_faults, etcd_faults, faults
+from guards.simulator import etcd_faults, faults
+from guards.simulator.rehearsals import community_faults
 from guards.simulator.timing import NEVER
 from tests.rollouts.replacement.test_notifications import queued
 from tests.support.rollouts.harness import NEW

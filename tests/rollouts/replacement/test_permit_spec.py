@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from guards.simulator import LAB, faults
-from guards.simulator.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
 from tests.support.simulator import extra_faults, permit_edits

@@ -6,7 +6,8 @@ Unlike a broken one, it skips no check, window or approval.
 import pytest
 
 from guards.shared.naming import DELETE_MACHINE
-from guards.simulator import faults, machine_status
+from guards.simulator import faults
+from guards.simulator.controllers import machine_status
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, REPAIR, Lab, canary
 from tests.support.simulator import extra_faults, gaps
 

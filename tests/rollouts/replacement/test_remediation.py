@@ -4,7 +4,7 @@ needs no permit.
 
 import pytest
 
-from guards.simulator.fault import hang_on_first_boot
+from guards.simulator.rehearsals.fault import hang_on_first_boot
 from tests.support.remediation.successors import deleted, hung_successor, served_then_failed
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, Lab

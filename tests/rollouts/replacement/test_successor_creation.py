@@ -6,7 +6,7 @@ import pytest
 
 from guards.shared.naming import SKIP_CHECKS
 from guards.simulator import faults
-from guards.simulator.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, REPAIR, SOAKING, Lab

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Callable
 from random import Random
 
-from guards.simulator import faults, lifecycle
+from guards.simulator import faults
+from guards.simulator.controllers import lifecycle
 from guards.simulator.records import MachineRecord, PoolRecord
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import ClockStep

@@ -3,10 +3,8 @@
 import math
 from bisect import bisect_right
 
-from guards.simulator.control_plane import find_outdated, select_for_deletion
-from guards.simulator.deletion_order import deletion_order
-from guards.simulator.machine_set_preflight import may_join_during_upgrade
-from guards.simulator.machine_sets import machines_of
+from guards.simulator.controllers.control_plane import find_outdated, select_for_deletion
+from guards.simulator.controllers.machine_sets import deletion_order, machines_of, may_join_during_upgrade
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity

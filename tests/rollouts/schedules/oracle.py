@@ -20,9 +20,8 @@ from datetime import datetime
 
 from guards.simulator import Simulation
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
-from guards.simulator.deletion_order import deletion_order
-from guards.simulator.deployments import REVISION_ANNOTATION, machine_sets_of
-from guards.simulator.machine_sets import machines_of
+from guards.simulator.controllers.deployments import REVISION_ANNOTATION, machine_sets_of
+from guards.simulator.controllers.machine_sets import deletion_order, machines_of
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, Template
 from tests.rollouts.replicated.model.facts import Finding
 from tests.rollouts.schedules.schedule import LATE_WRITE

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.invariants.check import Violation
 from guards.simulator import faults
-from guards.simulator.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of
 from tests.rollouts.schedules.catalogue import WORKERS
 from tests.rollouts.schedules.cluster import HandoverCluster
 from tests.rollouts.schedules.oracle import Sent

@@ -5,7 +5,7 @@ import traceback
 from functools import cache
 from urllib.parse import quote
 
-from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
+from guards.simulator.wire.machines import FAKE_ADMIN_CREDENTIAL
 
 TOKEN = "canary.dG9rZW4-of_this_test.K7qZ2v"
 """The bearer token that the API client tests use in every connection."""

@@ -15,7 +15,7 @@ import yaml
 from guards.shared.naming import triggered_workflow_name
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.simulator import Simulation
-from guards.simulator.render import render
+from guards.simulator.wire.render import render
 from tests.support.cli.fakeapi import not_found, status
 from tests.support.simulator.management import Management
 from workflows.exporter.overlay import render_overlay

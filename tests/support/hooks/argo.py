@@ -10,7 +10,7 @@ from guards.core.verdict import Decision, Result
 from guards.kube.argo.nodes import node_position
 from guards.kube.argo.rounds import MAX_WORKFLOW_BYTES
 from guards.shared.hooks import Phase
-from guards.simulator.wire import format_timestamp
+from guards.simulator.wire.objects import format_timestamp
 from guards.steps import Environment, run_step
 from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available

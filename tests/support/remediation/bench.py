@@ -8,10 +8,10 @@ from typing import Any
 from guards.core.verdict import Result
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.simulator import fault
-from guards.simulator.fault import joined_etcd_condition as joined_etcd_condition
-from guards.simulator.fault import node_registered_condition as node_registered_condition
-from guards.simulator.scenarios import CONTROL_PLANE, NEW_VERSION, WORKERS
+from guards.simulator.rehearsals import fault
+from guards.simulator.rehearsals.fault import joined_etcd_condition as joined_etcd_condition
+from guards.simulator.rehearsals.fault import node_registered_condition as node_registered_condition
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step

@@ -1,6 +1,6 @@
 """Simulated rollouts in which a successor gets stuck, with remediation enabled."""
 
-from guards.simulator.fault import hang_on_first_boot
+from guards.simulator.rehearsals.fault import hang_on_first_boot
 from tests.support.rollouts.lab import LONG_SOAK, Lab
 from tests.support.simulator import extra_faults
 

@@ -9,8 +9,7 @@ from datetime import datetime
 
 from guards.shared.naming import ETCD_LEAVING
 from guards.simulator import Simulation
-from guards.simulator.deletion_order import deletion_order
-from guards.simulator.machine_sets import machines_of
+from guards.simulator.controllers.machine_sets import deletion_order, machines_of
 from guards.simulator.records import MachineRecord, PoolRecord
 
 REVOCATION_GRACE = 40

@@ -10,7 +10,8 @@ from dataclasses import replace
 from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
-from guards.simulator import faults, machine_status, permits
+from guards.simulator import faults, permits
+from guards.simulator.controllers import machine_status
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import Abandoned, Run
 from tests.support.rollouts.observed import Observed

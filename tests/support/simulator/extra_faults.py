@@ -1,6 +1,6 @@
 """Faults of the simulated cluster that only tests inject, and their repairs."""
 
-from guards.simulator import machine_status
+from guards.simulator.controllers import machine_status
 from guards.simulator.etcd_faults import member_of
 from guards.simulator.faults import get_lease, get_machine, get_machine_and_node, not_ready
 from guards.simulator.timing import NEVER

@@ -1,7 +1,7 @@
 """Make an object of the simulated cluster incomplete."""
 
-from guards.simulator.gaps import ALL_CONDITIONS as ALL_CONDITIONS
 from guards.simulator.records import ObjectRecord
+from guards.simulator.wire.render import ALL_CONDITIONS as ALL_CONDITIONS
 from guards.simulator.world import World
 
 ADDRESSES, NODE = "addresses", "nodeRef"

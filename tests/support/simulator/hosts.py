@@ -6,8 +6,7 @@ from enum import Enum, auto
 
 from guards.parameters import RebootMode
 from guards.simulator.records import MachineRecord
-from guards.simulator.servers import Servers
-from guards.simulator.state import ClusterState
+from guards.simulator.state import ClusterState, Servers
 
 FIRMWARE, KEXEC, WIPE, RECONCILE = 45.0, 15.0, 30.0, 1.0
 """The seconds of a boot through the firmware, of one that bypasses it, of a wipe, and until Sidero notices a change."""

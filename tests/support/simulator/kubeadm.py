@@ -4,7 +4,7 @@ from guards.kube.access import MACHINE
 from guards.kube.ports import Object
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.conditions import PRE_TERMINATE_HOOK
-from guards.simulator.roles import KUBEADM_CONTROL_PLANE
+from guards.simulator.simulation import KUBEADM_CONTROL_PLANE
 from guards.simulator.timing import NEVER
 from tests.support.simulator import extra_faults, permit_edits
 from tests.support.simulator.reading import NAMESPACE

@@ -2,7 +2,7 @@
 
 from random import Random
 
-from guards.simulator import machine_status
+from guards.simulator.controllers import machine_status
 from guards.simulator.faults import restore_workload_api
 from guards.simulator.records import MachineRecord
 from guards.simulator.world import World

@@ -19,8 +19,7 @@ from guards.kube import access
 from guards.kube.access import Kind, infrastructure_kind
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, NotServed
 from guards.simulator import Simulation
-from guards.simulator.roles import KUBEADM_CONTROL_PLANE
-from guards.simulator.simulation import TALOS_KINDS
+from guards.simulator.simulation import KUBEADM_CONTROL_PLANE, TALOS_KINDS
 
 IDLE = 0.04
 """Real seconds without a request after which simulated time advances."""

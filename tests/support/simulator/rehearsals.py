@@ -13,11 +13,11 @@ NOT_PLAYED = {
     ),
     "R-data": (
         "rehearsals assume that health checks pass",
-        "tests/guards/simulator/test_enforced_objections.py",
+        "tests/guards/simulator/rehearsals/test_enforced_objections.py",
     ),
     "R-successor": (
         "it takes a second commit that upgrades the control plane of an enforced cluster",
-        "tests/guards/simulator/test_enforced_objections.py",
+        "tests/guards/simulator/rehearsals/test_enforced_objections.py",
     ),
     "Q-others": (
         "a control plane of one machine is refused before the run begins",

@@ -10,7 +10,7 @@ from guards.parameters import RebootMode
 from guards.shared.values import TalosInstallation
 from guards.simulator.simulation import Simulation
 from guards.simulator.talos import SimulatedTalos
-from guards.simulator.wire_machines import TALOS_VERSION
+from guards.simulator.wire.machines import TALOS_VERSION
 from guards.talos.ports import NotConnected, OutcomeUnknown
 from tests.support.simulator.hosts import Host, Running, SideroHosts
 

@@ -8,7 +8,7 @@ from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.steps import Environment, run_step
 
 TEN_MINUTES = 600

@@ -2,8 +2,8 @@
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.shared.strict import HELD_POOLS_ANNOTATION, ScaleDownGatedPools
-from guards.simulator.deployments import machine_sets_of
-from guards.simulator.machine_sets import machines_of
+from guards.simulator.controllers.deployments import machine_sets_of
+from guards.simulator.controllers.machine_sets import machines_of
 from guards.simulator.records import PoolRecord
 from guards.simulator.state import ClusterState
 

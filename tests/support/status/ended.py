@@ -11,7 +11,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.output.journal import Journal
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step
 from tests.support.driver import Killed, retried, run_in_order

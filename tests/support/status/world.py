@@ -19,7 +19,7 @@ from guards.runner.session import LeaseSession
 from guards.shared.workflow_metadata import run_metadata
 from guards.simulator import Simulation
 from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from workflows.live.polling import SituationReader
 

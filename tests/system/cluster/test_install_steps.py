@@ -16,7 +16,7 @@ from typer.testing import CliRunner
 from ci.cluster.settings import BIN
 from guards.kube.api.connect import connect
 from guards.simulator import Simulation
-from guards.simulator.render import render
+from guards.simulator.wire.render import render
 from tests.support.connect.clusters import item, registered
 from tests.system.cluster.crds import schemaless
 from tests.system.cluster.private_api import issuing_tokens, private_api

@@ -18,7 +18,7 @@ from guards.kube.access import LEASE
 from guards.kube.lease.parsing import parse_lease_state
 from guards.parameters import KNOBS
 from guards.simulator import LAB, Simulation
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.api.canary import TOKEN
 from tests.support.remediation.bench import LEASE_NAME, UID, Bench, hang_at_birth
 from tests.support.simulator.management import Management

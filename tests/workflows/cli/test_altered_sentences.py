@@ -22,7 +22,8 @@ from guards.core.outcomes import PreconditionOutcome
 from guards.core.verdict import Finding, Result, Verdict, Wait
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, Step
-from guards.simulator import faults, wire_machines
+from guards.simulator import faults
+from guards.simulator.wire import machines
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.guarded import apply, supervise
@@ -120,10 +121,10 @@ def on_hold(lab: Enforced) -> None:
 
 
 def failed_precondition(lab: Enforced) -> None:
-    rendered = wire_machines.talos_spec
+    rendered = machines.talos_spec
     with pytest.MonkeyPatch.context() as patch:
         wrong = {"talosVersion": "latest"}
-        patch.setattr("guards.simulator.wire_pools.talos_spec", lambda pool, revision: rendered(pool, revision) | wrong)
+        patch.setattr("guards.simulator.wire.pools.talos_spec", lambda pool, revision: rendered(pool, revision) | wrong)
         apply(lab, preconditions="talosctl")
         lab.commit(CP)
         run_to_its_end(lab, preconditions="talosctl")

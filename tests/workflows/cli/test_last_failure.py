@@ -10,7 +10,8 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.output.event_log import encode_event
 from guards.shared.remedies import Remedy, safe_remedy
-from guards.simulator import faults, wire_machines
+from guards.simulator import faults
+from guards.simulator.wire import machines
 from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import apply
 from tests.support.simulator import extra_faults
@@ -24,12 +25,12 @@ TALOSCTL = {"preconditions": "talosctl"}
 @pytest.fixture
 def typo(lab: Enforced, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Enforced:
     """Return a cluster whose last run was refused in preflight because of its Talos configuration."""
-    rendered = wire_machines.talos_spec
+    rendered = machines.talos_spec
 
     def talos_spec(pool, revision: str):
         return rendered(pool, revision) | ({"talosVersion": "latest"} if revision == "2" else {})
 
-    monkeypatch.setattr("guards.simulator.wire_pools.talos_spec", talos_spec)
+    monkeypatch.setattr("guards.simulator.wire.pools.talos_spec", talos_spec)
     apply(lab, **TALOSCTL)
     lab.commit("homelab-cp")
     finish(lab.person, tmp_path, enforce="true", **TALOSCTL)

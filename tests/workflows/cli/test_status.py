@@ -15,7 +15,7 @@ from guards.core.last_run import LastRun
 from guards.core.lease_state import LeaseState, ReplacementDurations
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.lease.encoding import encode_lease_state
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.simulated import Cluster

@@ -5,7 +5,7 @@ run.
 import pytest
 
 from guards.simulator import faults
-from guards.simulator.scenarios import NEW_VERSION
+from guards.simulator.rehearsals.scenarios import NEW_VERSION
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import supervise
 from tests.support.simulator import extra_faults, permit_edits

@@ -10,7 +10,7 @@ import pytest
 import workflows
 from guards.core.verdict import Decision
 from guards.parameters import Parameters
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.steps import Environment, run_step
 from workflows.site import Site, SiteError
 

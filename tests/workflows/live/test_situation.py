@@ -13,7 +13,7 @@ from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
 from guards.runner.poller import Poller
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
 from workflows.live.insights import collect_notices

@@ -11,9 +11,9 @@ from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
 from guards.shared.naming import PAUSED_ANNOTATION, UPDATE_IN_PROGRESS
 from guards.simulator import faults
-from guards.simulator.deletion import delete_machine
-from guards.simulator.deployments import create_machine_set
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.controllers.deployments import create_machine_set
+from guards.simulator.controllers.lifecycle import delete_machine
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
 from workflows.pause.annotation import BRAKE_VALUE_PREFIX, FIELD_MANAGER, read_brake_author

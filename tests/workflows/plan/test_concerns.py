@@ -13,7 +13,7 @@ from guards.core.poll import Poll
 from guards.kube.access import LEASE
 from guards.shared.naming import lease_name
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader, supervised, world
 from tests.support.talos.certificates import TALOS
 from tests.support.talos.pki import NOW

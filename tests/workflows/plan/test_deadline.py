@@ -7,7 +7,7 @@ import pytest
 
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.ports import Object
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level

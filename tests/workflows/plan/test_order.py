@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.gate.machines.order import outdated_in_deletion_order
 from guards.core.model import Machine, Pool, Ready
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.core.builders import CP, LONG_AGO, deleting, down, old, pool, snapshot
 from tests.support.core.builders import WORKERS as WORKER_SCOPE
 from tests.support.kube.recorded import make_poll

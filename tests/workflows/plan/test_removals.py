@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.plan.enforced import GATED
 from tests.support.plan.removals import (
     AUTOSCALED,

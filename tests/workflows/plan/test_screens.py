@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.ended import ended
 from tests.support.status.screens import watched
 from tests.support.status.world import Person, parameters, reader, world

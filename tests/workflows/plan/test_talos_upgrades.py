@@ -9,8 +9,9 @@ import yaml
 from guards.kube.access import TALOS_CONFIG, TALOS_CONTROL_PLANE, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
-from guards.simulator import wire_machines, wire_pools
 from guards.simulator.timing import NEVER
+from guards.simulator.wire import machines
+from guards.simulator.wire import pools as wire_pools
 from tests.support.plan.live import Live
 from tests.support.status.world import parameters, reader
 from tests.support.verify.trees import committed, written
@@ -41,7 +42,7 @@ def talos_spec(pool, revision: str) -> Object:
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch) -> Live:
     """Return a cluster on `OLD`, whose Nodes report the Talos that their configuration installs."""
-    node_status = wire_machines._node_status
+    node_status = machines._node_status
 
     def with_release(record, capi: str) -> Object:
         status = node_status(record, capi)
@@ -49,8 +50,8 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Live:
             status["nodeInfo"]["osImage"] = f"Talos ({release_of(record.template.config)})"
         return status
 
-    monkeypatch.setattr(wire_machines, "_node_status", with_release)
-    monkeypatch.setattr(wire_machines, "talos_spec", talos_spec)
+    monkeypatch.setattr(machines, "_node_status", with_release)
+    monkeypatch.setattr(machines, "talos_spec", talos_spec)
     monkeypatch.setattr(wire_pools, "talos_spec", talos_spec)
     monkeypatch.setenv("CAPI_ROLLOUT_TALOSCTL", "off")
     return Live(workers={"w": 1})

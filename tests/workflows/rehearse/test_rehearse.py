@@ -9,8 +9,8 @@ import yaml
 from typer.testing import CliRunner
 
 from guards.exits import Exit
-from guards.simulator.catalogue import FAULTS
-from guards.simulator.wire_machines import FAKE_ADMIN_CREDENTIAL
+from guards.simulator.rehearsals.catalogue import FAULTS
+from guards.simulator.wire.machines import FAKE_ADMIN_CREDENTIAL
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.fixtures import Run
 from tests.support.cli.simulated import TEMPLATE, Cluster

@@ -12,7 +12,7 @@ from guards.core.history import Event, EventsDropped, MachineChanged, MachineSta
 from guards.kube.access import WORKFLOW
 from guards.output import event_log
 from guards.output.journal import Journal
-from guards.simulator.scenarios import NEW_VERSION, WORKERS
+from guards.simulator.rehearsals.scenarios import NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.core.builders import after
 from tests.support.driver import Killed

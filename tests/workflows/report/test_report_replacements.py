@@ -9,7 +9,7 @@ from guards.core.history import ReplacementChanged
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.kube.argo.history import History
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.core.builders import after
 from tests.support.status.ended import finish
 from tests.workflows.report.test_history import later, rolling, stored

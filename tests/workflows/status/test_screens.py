@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.simulator import Simulation
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS, upgrade_all_pools
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS, upgrade_all_pools
 from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world

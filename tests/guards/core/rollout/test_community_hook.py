@@ -8,8 +8,9 @@ from guards.core.rollout.tracking.completion import pool_blocked_reason
 from guards.core.run_state import RunState
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
-from guards.simulator import LAB, Simulation, community_faults, etcd_faults, faults
+from guards.simulator import LAB, Simulation, etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
+from guards.simulator.rehearsals import community_faults
 from guards.simulator.timing import NEVER
 from tests.support.simulator import extra_faults
 

@@ -20,7 +20,7 @@ from guards.runner.loop import supervise
 from guards.runner.poller import Poller
 from guards.runner.session import NoOpLeaseSession
 from guards.simulator import Simulation
-from guards.simulator.scenarios import SCENARIOS
+from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.stored import StoredObject
 
 AT = datetime(2026, 1, 1, 12, 0, 0, 250_000, tzinfo=UTC)

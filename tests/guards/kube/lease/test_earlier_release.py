@@ -13,7 +13,7 @@ from guards.core.lease_state import Action, ActionState
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.lease.parsing import parse_lease_state
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.stored import StoredObject
 from tests.support.driver import Killed
 from tests.support.remediation.bench import LEASE_NAME, MINUTE, UID, Bench, hang_at_birth, kill, next_run

@@ -9,7 +9,7 @@ from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.lease.lock import LeaseLock
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from tests.support.driver import Killed
 from tests.support.remediation.bench import LEASE_NAME, MINUTE, RUN, UID, Bench, hang_at_birth, kill

@@ -15,7 +15,7 @@ from guards.exits import Exit
 from guards.kube.api.clock import ServerClock
 from guards.parameters import Notify
 from guards.runner.notifier import Receiver
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.guards.runner.notify.inbox import Inbox, receiver
 from tests.guards.runner.notify.test_telling import bench, ended, step
 from tests.support.alertmanager import alertmanager as alertmanager

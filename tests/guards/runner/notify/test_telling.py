@@ -15,7 +15,7 @@ from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.parameters import Notify
 from guards.runner.notifier import RESEND_INTERVAL, Receiver
-from guards.simulator.scenarios import SCENARIOS, WORKERS
+from guards.simulator.rehearsals.scenarios import SCENARIOS, WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import run_step
 from tests.guards.runner.notify.inbox import Inbox, receiver

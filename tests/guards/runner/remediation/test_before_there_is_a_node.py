@@ -3,7 +3,7 @@
 import pytest
 
 from guards.exits import Exit
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.timing import NEVER
 from tests.support.remediation.bench import Bench
 

@@ -12,7 +12,7 @@ from guards.kube.access import Kind
 from guards.kube.lease.lock import LeaseLock
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import Environment
 from tests.support.core.builders import after, snapshot

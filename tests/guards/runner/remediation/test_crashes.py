@@ -13,7 +13,7 @@ import guards
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.simulator import LAB, Simulation
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.steps import Environment, run_step
 from tests.guards.runner.remediation.interposed import Counter, Crash, Interposed, crash_at_line
 from tests.support.messages import says

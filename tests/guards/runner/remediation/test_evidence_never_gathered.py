@@ -12,7 +12,7 @@ import pytest
 from guards.core.evidence import TalosAnswers
 from guards.exits import Exit
 from guards.simulator import faults
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.talos.ports import NoCredential
 from tests.support.driver import Killed
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, node_registered_condition

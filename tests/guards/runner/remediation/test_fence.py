@@ -8,7 +8,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from guards.steps import run_step
 from tests.support.driver import Killed

@@ -12,7 +12,7 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.runner.remediation_evidence import EvidenceReader
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.guards.runner.remediation.test_crashes import bench_of
 from tests.support.remediation.bench import Bench, node_registered_condition
 from tests.support.remediation.stuck_worlds import answer

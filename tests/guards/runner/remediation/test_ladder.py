@@ -7,7 +7,7 @@ import pytest
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.records import RebootFault
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.support.messages import says
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, next_run, node_registered_condition, votes

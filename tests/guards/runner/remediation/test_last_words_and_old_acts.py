@@ -21,7 +21,7 @@ from guards.output.journal import Journal
 from guards.parameters import Scope
 from guards.runner.session import LeaseSession, NoOpLeaseSession
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
 from tests.guards.runner.remediation.interposed import Counter, Interposed

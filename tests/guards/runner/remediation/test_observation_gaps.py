@@ -3,7 +3,7 @@
 import pytest
 
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.driver import Killed
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, node_registered_condition
 from tests.support.simulator import extra_faults

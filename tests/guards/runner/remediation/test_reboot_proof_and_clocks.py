@@ -13,7 +13,7 @@ from guards.core.remediation.proof import determine_action_state
 from guards.core.run_state import RunState
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 from tests.support.remediation.bench import Bench, hang_at_birth, node_registered_condition
 

@@ -8,7 +8,7 @@ import pytest
 from guards.core.evidence import NoAnswerReason
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
-from guards.simulator.scenarios import CONTROL_PLANE, WORKERS
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import Simulation
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth
 

@@ -14,7 +14,7 @@ from guards.kube.lease.encoding import encode_lease_state
 from guards.kube.lease.parsing import parse_lease_state
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.core.builders import NOON, after, down, machine, snapshot
 from tests.support.driver import Killed
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, kill, next_run, node_registered_condition

@@ -9,7 +9,7 @@ import pytest
 from guards.exits import Exit
 from guards.simulator import faults
 from guards.simulator.etcd import EtcdMember
-from guards.simulator.scenarios import CONTROL_PLANE
+from guards.simulator.rehearsals.scenarios import CONTROL_PLANE
 from guards.simulator.simulation import Simulation
 from tests.support.driver import Killed
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth, joined_etcd_condition, kill

@@ -13,7 +13,7 @@ from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Unreachable
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.core import builders
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot, stale
 from tests.support.driver import Killed

@@ -9,7 +9,7 @@ from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.steps import Environment, run_step
 from tests.guards.runner.remediation.interposed import Counter, Interposed
 from tests.guards.runner.remediation.test_crashes import bench_of

@@ -8,7 +8,7 @@ import pytest
 from guards.core.evidence import TalosAnswers, TalosTarget
 from guards.exits import Exit
 from guards.simulator import SimulatedTalos
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.talos.ports import BadCredential
 from tests.support.remediation.bench import MINUTE, Bench, hang_at_birth
 from tests.support.rollouts.harness import Cluster

@@ -21,7 +21,7 @@ from guards.parameters import Scope
 from guards.runner.remediator import Remediator
 from guards.runner.session import LeaseSession
 from guards.simulator import faults
-from guards.simulator.scenarios import WORKERS
+from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import StoredObject
 from guards.steps import Environment, run_step

@@ -1,0 +1,140 @@
+"""What the simulated control-plane providers share: the choice of the next Machine, its removal, and the status.
+
+The status is that of a TalosControlPlane, of which a KubeadmControlPlane has some parts too.
+"""
+
+from guards.shared.naming import DELETE_MACHINE
+from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
+from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, WAITING_FOR_HOOK
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import ClusterState
+
+PROVIDER_RETRY_SECONDS = 5.0
+"""Seconds until the simulated control-plane provider retries a rejected write.
+
+The real provider was measured at 1 to 6 seconds, no matter how long its writes had been rejected.
+"""
+
+
+def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:
+    """Return the outdated machines that the provider will replace."""
+    if pool.strategy == "OnDelete":
+        return []
+    return [machine for machine in machines if machine.deleted is None and not machine.up_to_date]
+
+
+def select_for_deletion(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
+    """Return the machine that the provider deletes next.
+
+    Only a KubeadmControlPlane reports failing components, and it prefers such machines: see
+    selectMachineForInPlaceUpdateOrScaleDown in Cluster API v1.14.2.
+    """
+    # The first group that is not empty wins.
+    eligible = (
+        _marked_for_deletion(outdated)
+        or _marked_for_deletion(machines)
+        or _with_failing_component(outdated)
+        or outdated
+        or machines
+    )
+    return min(eligible, key=lambda machine: machine.created_at)
+
+
+def add_pre_terminate_hooks(world: ClusterState, machines: list[MachineRecord], hook: str) -> None:
+    """Add a provider's pre-terminate hook to every Machine that is not deleting yet."""
+    for machine in machines:
+        if machine.deleted is None and hook not in machine.annotations:
+            machine.annotations[hook] = ""
+            world.touch(machine)
+
+
+def find_waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord | None:
+    """Return the oldest deleting Machine, if it has been drained and waits for the provider's pre-terminate hook.
+
+    None if any deleting Machine lacks the hook, because only one at a time leaves etcd.
+    """
+    deleting = [machine for machine in machines if machine.deleted]
+    if not deleting or any(hook not in machine.annotations for machine in deleting):
+        return None
+    oldest = min(deleting, key=lambda machine: (machine.deleted, machine.name))
+    return oldest if oldest.deleting_reason == WAITING_FOR_HOOK else None
+
+
+def max_surge_of(pool: PoolRecord) -> int:
+    """Return maxSurge as IntOrString.IntValue() does: 0 for a non-numeric string. It defaults to 1 if unset."""
+    max_surge = pool.max_surge
+    if max_surge is None:
+        return 1
+    if isinstance(max_surge, int):
+        return max_surge
+    return int(max_surge) if max_surge.isdecimal() else 0
+
+
+def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
+    return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
+
+
+def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord]:
+    """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
+    components = (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
+    failing = []
+    for machine in machines:
+        if any(machine.has_condition(component, "False") for component in components):
+            failing.append(machine)
+    return failing
+
+
+def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:
+    """Return whether etcd consists of one running voter for each machine that is not being removed.
+
+    A NotReady Node does not matter. If another client deletes a Machine, etcd is unhealthy until the provider finds and
+    removes the leftover member.
+    """
+    staying = set()
+    for machine in machines:
+        if machine.deleted is None and ETCD_LEAVING_ANNOTATION not in machine.annotations:
+            staying.add(machine.hostname)
+    running = {member.name for member in world.etcd.voters if member.is_up}
+    return running == staying and len(world.etcd.members) == len(staying)
+
+
+def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], **extra_fields: object) -> None:
+    """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
+    ready_nodes = sum(machine.node is not None and machine.node.is_serving for machine in machines)
+    ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
+    has_outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
+    status: dict[str, object] = {
+        "replicas": len(machines),
+        "ready": ready,
+        "unavailable": max(pool.replicas - ready, 0),
+        "version": lowest_version(pool, machines),
+        "etcd": is_etcd_healthy(world, machines) and world.workload_reachable,
+        **extra_fields,
+    }
+    if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
+        status["rolling"] = has_outdated
+
+    if status != pool.status or pool.observed_generation != pool.generation:
+        pool.status = status
+        pool.observed_generation = pool.generation
+        world.touch(pool)
+    copy_counters_to_cluster(world, pool, machines)
+
+
+def lowest_version(pool: PoolRecord, machines: list[MachineRecord]) -> str:
+    """Return a control plane's `status.version`."""
+    versions = [machine.template.version for machine in machines]
+    return min(versions, default=pool.template.version, key=_version_numbers)
+
+
+def copy_counters_to_cluster(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> None:
+    """Update the counters that the Cluster copies from its control plane."""
+    up_to_date = sum(machine.up_to_date for machine in machines)
+    counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": up_to_date}
+    if counters != world.cluster.control_plane_status:
+        world.cluster.control_plane_status = counters
+        world.touch(world.cluster)
+
+
+def _version_numbers(version: str) -> list[int]:
+    return [int(part) for part in version.removeprefix("v").split(".")]

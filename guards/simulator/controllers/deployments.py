@@ -1,0 +1,183 @@
+"""A minimal model of the MachineDeployment controller of Cluster API v1.14.
+
+A deletion counts until the object is gone, and a new machine must be available before the next old one is deleted. With
+maxSurge 0 and maxUnavailable 1, the sequence is: delete, wait, create, wait, repeat.
+
+Source: core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go.
+
+A MachineDeployment (`pool`) has one MachineSet for each template that it has had. The *current* set has its present
+template, and a rolling update moves the replicas of the old sets to it. If the gate (`world.admission`) rejects one of
+those writes, the controller backs off: it tries again after a delay, or as soon as anything differs from
+`pool.watched_state`, which is what it saw at the rejected attempt.
+"""
+
+import hashlib
+from typing import NamedTuple
+
+from guards.simulator.admission import DESIRED_REPLICAS_ANNOTATION
+from guards.simulator.controllers.back_off import back_off
+from guards.simulator.controllers.machine_sets import (
+    count_ready,
+    machines_of,
+    reconcile_machine_set,
+    replica_counters,
+    replica_counts_of,
+)
+from guards.simulator.controllers.rolling_update import ReplicaCounts, planned_replicas
+from guards.simulator.records import MachineSetRecord, PoolRecord
+from guards.simulator.state import ClusterState
+
+REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
+
+
+class _WatchedState(NamedTuple):
+    """What the controller watches of a MachineDeployment and its MachineSets. Any change ends a back-off."""
+
+    generation: int
+    annotations: dict[str, str]
+    replica_counts: list[ReplicaCounts]
+
+
+def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
+    """Reconcile a MachineDeployment, its MachineSets and their Machines once."""
+    if world.is_paused(pool):
+        pool.watched_state = None  # so that resuming the pool ends its back-off
+    else:
+        current_set = ensure_current_set(world, pool)
+        # Unlike a paused Cluster or the pause annotation above, `spec.paused` stops only the rolling update.
+        if current_set and not pool.paused and pool.strategy == "RollingUpdate":
+            _rolling_update(world, pool, current_set)
+    for machine_set in machine_sets_of(world, pool):
+        if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
+            reconcile_machine_set(world, machine_set)
+    if not world.is_paused(pool):
+        _write_status(world, pool)
+
+
+def machine_sets_of(world: ClusterState, pool: PoolRecord) -> list[MachineSetRecord]:
+    """The MachineSets of a MachineDeployment, the oldest first."""
+    machine_sets = [record for record in world.records_of_kind("MachineSet") if isinstance(record, MachineSetRecord)]
+    return [machine_set for machine_set in machine_sets if machine_set.deployment is pool]
+
+
+def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
+    """Return the MachineSet with the MachineDeployment's template, after making it the latest revision.
+
+    None if the admission policy rejects that write, or the controller is still backing off.
+    """
+    machine_sets = machine_sets_of(world, pool)
+    current_set = next((machine_set for machine_set in machine_sets if machine_set.template == pool.template), None)
+    latest_revision = max(map(_revision, machine_sets), default=0)
+    if current_set and _revision(current_set) == latest_revision:
+        return current_set
+
+    watched = _watched_state(world, pool, machine_sets)
+    if _is_backing_off(world, pool, watched):
+        return None
+    pool.watched_state = watched
+
+    if not world.admission.admits_switch_to(pool, _current_set_name(pool)):
+        back_off(world, pool)
+        return None
+    pool.watched_state = None  # the admitted write ends the back-off
+
+    if current_set is None:
+        return create_machine_set(world, pool, replicas=0)
+    current_set.annotations[REVISION_ANNOTATION] = str(latest_revision + 1)
+    world.touch(current_set)
+    return current_set
+
+
+def _revision(machine_set: MachineSetRecord) -> int:
+    return int(machine_set.annotations[REVISION_ANNOTATION])
+
+
+def _current_set_name(pool: PoolRecord) -> str:
+    template_hash = hashlib.sha256(repr(pool.template).encode()).hexdigest()
+    return f"{pool.name}-{template_hash[:5]}"
+
+
+def create_machine_set(world: ClusterState, pool: PoolRecord, replicas: int) -> MachineSetRecord:
+    """Create a MachineSet with the pool's current template and the next revision number."""
+    name = _current_set_name(pool)
+    labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
+    machine_set = MachineSetRecord(
+        kind="MachineSet",
+        name=name,
+        uid=world.make_uid("MachineSet", name),
+        created_at=world.wall_clock(),
+        labels=labels,
+        owner=pool,
+        deployment=pool,
+        template=pool.template,
+        replicas=replicas,
+    )
+    latest_revision = max(map(_revision, machine_sets_of(world, pool)), default=0)
+    machine_set.annotations[REVISION_ANNOTATION] = str(latest_revision + 1)
+    machine_set.annotations[DESIRED_REPLICAS_ANNOTATION] = str(pool.replicas)
+    world.add(machine_set)
+    return machine_set
+
+
+def _rolling_update(world: ClusterState, pool: PoolRecord, current_set: MachineSetRecord) -> None:
+    """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
+    old_sets = machine_sets_of(world, pool)
+    old_sets.remove(current_set)
+    machine_sets = [current_set, *old_sets]
+    watched = _watched_state(world, pool, machine_sets)
+    if _is_backing_off(world, pool, watched):
+        return
+    pool.watched_state = watched
+
+    current_counts, *old_counts = watched.replica_counts
+    target_replicas = planned_replicas(pool, new=current_counts, old=old_counts)
+    for machine_set, replicas in zip(machine_sets, target_replicas, strict=True):
+        is_annotation_current = machine_set.annotations.get(DESIRED_REPLICAS_ANNOTATION) == str(pool.replicas)
+        if replicas == machine_set.replicas and is_annotation_current:
+            continue
+        ready_count = count_ready(machines_of(world, machine_set))
+        if not world.admission.admits_replicas(machine_set, replicas, ready_count):
+            back_off(world, pool)
+            return
+        _set_replicas(world, machine_set, replicas)
+    pool.failed_reconcile_count = 0
+
+
+def _watched_state(world: ClusterState, pool: PoolRecord, machine_sets: list[MachineSetRecord]) -> _WatchedState:
+    counts = [replica_counts_of(world, machine_set) for machine_set in machine_sets]
+    return _WatchedState(pool.generation, dict(pool.annotations), counts)
+
+
+def _is_backing_off(world: ClusterState, pool: PoolRecord, watched: _WatchedState) -> bool:
+    """Return whether the last attempt failed, its retry is not due yet, and nothing has changed since."""
+    awaits_retry = pool.failed_reconcile_count > 0 and world.engine.elapsed_seconds < pool.retry_at_second
+    return awaits_retry and watched == pool.watched_state
+
+
+def _set_replicas(world: ClusterState, machine_set: MachineSetRecord, replicas: int) -> None:
+    machine_set.annotations[DESIRED_REPLICAS_ANNOTATION] = str(machine_set.deployment.replicas)
+    if replicas != machine_set.replicas:
+        machine_set.generation += 1
+    machine_set.replicas = replicas
+    machine_set.observed_generation = machine_set.generation
+    world.touch(machine_set)
+    world.schedule_reconcile(machine_set.deployment)
+
+
+def _write_status(world: ClusterState, pool: PoolRecord) -> None:
+    """Update the MachineDeployment's replica counters and its observedGeneration."""
+    machines = []
+    updated_count = 0
+    for machine_set in machine_sets_of(world, pool):
+        set_machines = machines_of(world, machine_set)
+        machines += set_machines
+        if machine_set.template == pool.template:
+            updated_count += len(set_machines)
+
+    status = pool.status | replica_counters(machines) | {"updated": updated_count}
+    # A failed reconcile leaves observedGeneration behind.
+    observed_generation = pool.observed_generation if pool.failed_reconcile_count else pool.generation
+    if status != pool.status or observed_generation != pool.observed_generation:
+        pool.status = status
+        pool.observed_generation = observed_generation
+        world.touch(pool)

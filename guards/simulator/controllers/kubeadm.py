@@ -1,0 +1,249 @@
+"""A simulation of the KubeadmControlPlane controller, as far as the gate depends on it.
+
+Each reconcile writes the health conditions, and then does one thing: it handles the pre-terminate hook of a deleting
+Machine, or creates or deletes a Machine. Its preflight checks wait for the static pods and for etcd, but not for a Node
+to be Ready. Failure domains, external etcd, remediation and in-place updates are not simulated.
+
+Source: cluster-api v1.14.2, controlplane/kubeadm/reconcilers/kubeadmcontrolplane; the status follows updateStatus in
+status.go. A name in parentheses at the end of a docstring is the Go function that is simulated.
+"""
+
+from dataclasses import dataclass
+
+from guards.simulator.admission import KUBEADM_HOOK
+from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, ConditionValue, pre_terminate_hooks
+from guards.simulator.controllers.back_off import back_off
+from guards.simulator.controllers.control_plane import (
+    add_pre_terminate_hooks,
+    copy_counters_to_cluster,
+    find_outdated,
+    find_waiting_for_hook,
+    lowest_version,
+    max_surge_of,
+    select_for_deletion,
+)
+from guards.simulator.controllers.kubeadm_conditions import COMPONENTS_HEALTHY, inspect_machines, set_conditions
+from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
+from guards.simulator.controllers.machine_sets import replica_counters
+from guards.simulator.controllers.machine_status import has_lost_contact
+from guards.simulator.etcd import quorum_size
+from guards.simulator.records import MachineRecord, PoolRecord
+from guards.simulator.state import ClusterState
+
+# Seconds until the next reconcile: during a deletion, after failed preflight checks, and while a pod is unhealthy.
+DELETION_RETRY_SECONDS = 30.0
+PREFLIGHT_RETRY_SECONDS = 15.0
+UNHEALTHY_RETRY_SECONDS = 20.0
+# The fewest seconds between two reconciles: normally, and after failed preflight checks.
+RATE_LIMIT_SECONDS = 1.0
+PREFLIGHT_RATE_LIMIT_SECONDS = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class ReconcileResult:
+    """How a reconcile has ended."""
+
+    failed: bool = False
+    requeue_after_seconds: float = 0.0
+    """The seconds until the next reconcile, or 0 if none is requested."""
+    preflight_messages: tuple[str, ...] = ()
+    """What the preflight checks wait for. Empty unless they have failed."""
+
+
+def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
+    """Reconcile a KubeadmControlPlane, if that is due, and schedule the next reconcile (Reconcile)."""
+    if world.is_paused(pool):
+        pool.watched_state = None  # so that resuming the pool ends its back-off
+        return
+    now = world.engine.elapsed_seconds
+    watched = _watched_state(world, pool)
+    if watched == pool.watched_state and now < pool.retry_at_second:
+        return  # still backing off, and nothing has changed
+    if now < pool.rate_limited_until_second:
+        world.requeue(pool, pool.rate_limited_until_second - now)
+        return
+    pool.watched_state = watched
+
+    machines = world.machines(pool)
+    result = _take_next_step(world, pool, machines)
+    _write_status(world, pool, machines, result.preflight_messages, failed=result.failed)
+    _schedule_next_reconcile(world, pool, result)
+
+
+def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: ReconcileResult) -> None:
+    """Apply the rate limit, and back off or requeue as the result requires (reconcilerWrapper.Reconcile)."""
+    rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.preflight_messages else RATE_LIMIT_SECONDS
+    # The engine counts in milliseconds.
+    pool.rate_limited_until_second = round(world.engine.elapsed_seconds + rate_limit, 3)
+    if result.failed:
+        back_off(world, pool)
+        return
+
+    pool.failed_reconcile_count = 0
+    if result.requeue_after_seconds:
+        world.requeue(pool, result.requeue_after_seconds)
+    elif pool.conditions[COMPONENTS_HEALTHY].status == "False":
+        world.requeue(pool, UNHEALTHY_RETRY_SECONDS)
+
+
+def _watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
+    """Return what triggers a reconcile when it changes. Pods and the RolloutPermit do not (SetupWithManager)."""
+    return {
+        "generation": pool.generation,
+        "annotations": dict(pool.annotations),
+        "machine_versions": [machine.resource_version for machine in world.machines(pool)],
+        "workload_reachable": world.workload_reachable,
+        "has_lost_contact": has_lost_contact(world),
+    }
+
+
+def _take_next_step(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
+    """Take the next step of a rollout or of scaling (reconcile, rollingUpdate)."""
+    add_pre_terminate_hooks(world, machines, KUBEADM_HOOK)
+    inspect_machines(world, pool, machines)
+    if not world.workload_reachable:
+        return ReconcileResult(failed=True)
+
+    # Unknown members are removed only once every Machine has a Node to match them by (reconcileEtcdMembers).
+    if all(machine.has_node_ref for machine in machines):
+        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
+    if any(machine.deleted for machine in machines):
+        return _handle_pre_terminate_hook(world, machines)
+
+    outdated = find_outdated(pool, machines)
+    surge = max_surge_of(pool) if outdated else 0
+    if len(machines) < pool.replicas + surge:
+        return _scale_up(world, pool, machines)
+    if outdated or len(machines) > pool.replicas:
+        return _scale_down(world, machines, select_for_deletion(machines, outdated))
+    return ReconcileResult()
+
+
+def _scale_up(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
+    """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
+    if unhealthy := _unhealthy_components(machines):
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=unhealthy)
+    new_machine = create_machine(world, pool, pool.template, owner=pool)
+    add_pre_terminate_hooks(world, [new_machine], KUBEADM_HOOK)
+    provision(world, new_machine)
+    return ReconcileResult()
+
+
+def _scale_down(world: ClusterState, machines: list[MachineRecord], victim: MachineRecord) -> ReconcileResult:
+    """Delete the victim, once all other machines are healthy (scaleDownControlPlane)."""
+    other_machines = [machine for machine in machines if machine is not victim]
+    if unhealthy := _unhealthy_components(other_machines):
+        return ReconcileResult(requeue_after_seconds=PREFLIGHT_RETRY_SECONDS, preflight_messages=unhealthy)
+    if not world.admission.admits_delete(victim):
+        return ReconcileResult(failed=True)
+    delete_machine(world, victim)
+    return ReconcileResult()
+
+
+def _unhealthy_components(machines: list[MachineRecord]) -> tuple[str, ...]:
+    """Return what is not healthy on these machines. Unknown counts as unhealthy (checkHealthiness)."""
+    unhealthy = []
+    if not all(_has_healthy_pods(machine) for machine in machines):
+        unhealthy.append("control plane components")
+    if not all(machine.has_condition(ETCD_MEMBER_HEALTHY) for machine in machines):
+        unhealthy.append("etcd cluster")
+    return tuple(unhealthy)
+
+
+def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord]) -> ReconcileResult:
+    """Remove the etcd member of a drained Machine, and release the hook (reconcilePreTerminateHook).
+
+    Unlike the community Talos provider, it never gives up.
+    """
+    retry_later = ReconcileResult(requeue_after_seconds=DELETION_RETRY_SECONDS)
+    victim = find_waiting_for_hook(machines, KUBEADM_HOOK)
+    # Other hooks run first, because they may need the kubelet, which depends on the local etcd member.
+    if victim is None or pre_terminate_hooks(victim) != [KUBEADM_HOOK]:
+        return retry_later
+
+    other_machines = [machine for machine in machines if machine is not victim]
+    if other_machines and not any(_has_healthy_pods(machine) for machine in other_machines):
+        return retry_later
+
+    # No member is removed for the last machine of the cluster, or for a machine without a Node, because members are
+    # identified by their Node's name.
+    if other_machines and victim.has_node_ref:
+        if not world.etcd.has_quorum:
+            return ReconcileResult(failed=True)
+        if not _expects_quorum_without(world, victim):
+            return retry_later
+        if not world.etcd.remove(victim):
+            return ReconcileResult(failed=True)
+
+    del victim.annotations[KUBEADM_HOOK]
+    world.touch(victim)
+    return retry_later  # the Machine still has to finish deleting
+
+
+def _expects_quorum_without(world: ClusterState, victim: MachineRecord) -> bool:
+    """Return whether the controller expects etcd to keep its quorum without the victim (targetEtcdClusterHealthy).
+
+    It goes by EtcdMemberHealthy, which stays True for a member that is down. Only etcd itself then refuses.
+    """
+    remaining_members = [member for member in world.etcd.members if member.machine is not victim]
+    if any(member.is_learner for member in remaining_members):
+        return False
+    machines = [member.machine for member in remaining_members if world.exists(member.machine)]
+    unhealthy = [machine for machine in machines if not machine.has_condition(ETCD_MEMBER_HEALTHY)]
+    return len(remaining_members) - len(unhealthy) >= quorum_size(len(remaining_members))
+
+
+def _has_healthy_pods(machine: MachineRecord) -> bool:
+    return all(machine.has_condition(condition_type) for condition_type in STATIC_POD_CONDITIONS)
+
+
+def _write_status(
+    world: ClusterState, pool: PoolRecord, machines: list[MachineRecord], waits_for: tuple[str, ...], *, failed: bool
+) -> None:
+    """Write the status at the end of a reconcile. `waits_for` is what its preflight checks have found unhealthy.
+
+    If the reconcile has `failed`, `observedGeneration` is not updated. A DELETE that the gate rejects fails the
+    reconcile, so the field lags for as long as the gate holds a rollout.
+    """
+    progress = {
+        "RollingOut": _rolling_out_condition(machines),
+        "ScalingUp": _scaling_up_condition(pool, machines, waits_for),
+    }
+    set_conditions(world, pool, progress)
+
+    status = replica_counters(machines) | {"version": lowest_version(pool, machines)}
+    observed_generation = pool.observed_generation if failed else pool.generation
+    if (status, observed_generation) != (pool.status, pool.observed_generation):
+        pool.status = status
+        pool.observed_generation = observed_generation
+        world.touch(pool)
+    copy_counters_to_cluster(world, pool, machines)
+
+
+def _rolling_out_condition(machines: list[MachineRecord]) -> ConditionValue:
+    """Return the RollingOut condition, which lists why machines are outdated, with version changes first."""
+    outdated = [machine for machine in machines if machine.has_condition("UpToDate", "False")]
+    if not outdated:
+        return ConditionValue("False", "NotRollingOut")
+
+    reasons = set()
+    for machine in outdated:
+        reasons.update(machine.conditions["UpToDate"].message.splitlines())
+    ordered = sorted(reasons, key=lambda line: (not line.startswith("* Version"), line))
+    heading = f"Rolling out {len(outdated)} not up-to-date replicas"
+    return ConditionValue("True", "RollingOut", "\n".join((heading, *ordered)))
+
+
+def _scaling_up_condition(
+    pool: PoolRecord, machines: list[MachineRecord], waits_for: tuple[str, ...]
+) -> ConditionValue:
+    """Return the ScalingUp condition, which names the unhealthy components that block a new Machine."""
+    if len(machines) >= pool.replicas:
+        return ConditionValue("False", "NotScalingUp")
+
+    message = f"Scaling up from {len(machines)} to {pool.replicas} replicas"
+    if waits_for:
+        message += " is blocked because:"
+        for component in waits_for:
+            message += f"\n* waiting for {component} to become healthy"
+    return ConditionValue("True", "ScalingUp", message)

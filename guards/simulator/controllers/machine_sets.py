@@ -1,0 +1,155 @@
+"""A minimal model of the MachineSet controller of Cluster API v1.14, which keeps a set's Machines at its replicas.
+
+A set must pass the preflight checks of machineset_preflight.go before it creates a Machine. Deletions are not checked.
+"""
+
+from enum import IntEnum, auto
+
+from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
+from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
+from guards.simulator.controllers.rolling_update import ReplicaCounts
+from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
+from guards.simulator.state import ClusterState
+
+PREFLIGHT_RETRY_SECONDS = 15.0
+"""Seconds until a MachineSet that failed its preflight checks is reconciled again."""
+
+
+def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) -> None:
+    """Delete the MachineSet's surplus Machines, or create the missing ones if its preflight checks pass."""
+    machines = machines_of(world, machine_set)
+    surplus = max(len(machines) - machine_set.replicas, 0)
+    for machine in deletion_order(machines)[:surplus]:
+        delete_machine(world, machine)
+
+    missing = machine_set.replicas - len(machines)
+    failure = _find_preflight_failure(world, machine_set) if missing > 0 else None
+    if failure:
+        world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
+    else:
+        for _ in range(missing):
+            machine = create_machine(world, machine_set.deployment, machine_set.template, owner=machine_set)
+            provision(world, machine)
+    _update_status(world, machine_set, {"blocked": failure or ""})
+    _update_status(world, machine_set, replica_counters(machines_of(world, machine_set)))
+
+
+def machines_of(world: ClusterState, machine_set: MachineSetRecord) -> list[MachineRecord]:
+    """Return the MachineSet's Machines, oldest first, including deleting ones."""
+    return [machine for machine in world.machines() if machine.owner is machine_set]
+
+
+def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
+    machines = machines_of(world, machine_set)
+    return ReplicaCounts(machine_set.replicas, len(machines), _count_available(machines))
+
+
+def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
+    """Return the replica counts of a pool or a MachineSet that has these machines."""
+    up_to_date = sum(machine.has_condition("UpToDate") for machine in machines)
+    return {
+        "replicas": len(machines),
+        "ready": count_ready(machines),
+        "available": _count_available(machines),
+        "upToDate": up_to_date,
+    }
+
+
+def count_ready(machines: list[MachineRecord]) -> int:
+    return sum(machine.is_reported_ready() for machine in machines)
+
+
+def _count_available(machines: list[MachineRecord]) -> int:
+    return sum(machine.is_reported_available() for machine in machines)
+
+
+def _update_status(world: ClusterState, machine_set: MachineSetRecord, fields: dict[str, object]) -> None:
+    """Merge `fields` into the status, and publish a new resourceVersion if that changes it."""
+    status = machine_set.status | fields
+    if status != machine_set.status:
+        machine_set.status = status
+        world.touch(machine_set)
+
+
+def may_join_during_upgrade(pool: PoolRecord) -> bool:
+    """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips ControlPlaneIsStable."""
+    return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
+
+
+def _find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> str | None:
+    """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
+
+    The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
+    """
+    control_plane = world.control_plane
+    control_plane_version = control_plane.template.version
+    running_version = control_plane.status.get("version", control_plane_version)
+    upgrading = running_version != control_plane_version
+    if upgrading and not may_join_during_upgrade(machine_set.deployment):
+        return (
+            f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
+            '("ControlPlaneIsStable" preflight check failed)'
+        )
+
+    set_version = machine_set.template.version
+    # Cluster API prints the versions without their leading "v".
+    versions = f"MachineSet version ({set_version[1:]}) and ControlPlane version ({control_plane_version[1:]})"
+    if _minor(set_version) > _minor(control_plane_version):
+        return (
+            f"{versions} do not conform to the "
+            "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
+            '("KubernetesVersionSkew" preflight check failed)'
+        )
+    if machine_set.deployment.bootstrap_kind == "KubeadmConfig" and _minor(set_version) != _minor(
+        control_plane_version
+    ):
+        return (
+            f"{versions} do not conform to kubeadm "
+            "version skew policy as kubeadm only supports joining with the same major+minor version as the control "
+            'plane ("KubeadmVersionSkew" preflight check failed)'
+        )
+    return None
+
+
+def _minor(version: str) -> int:
+    return int(version.split(".")[1])
+
+
+class _DeletionPriority(IntEnum):
+    """The groups of a MachineSet's machines, in the order in which they are deleted."""
+
+    DELETING = auto()
+    ANNOTATED = auto()
+    UNHEALTHY = auto()
+    HEALTHY = auto()
+
+
+def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
+    """Return the machines in the deletion order of Cluster API's machineset_deletion_order.go.
+
+    Deleting machines come first, then those annotated for deletion, then unhealthy ones, and then the rest by the
+    pool's policy. A Node that is Unknown, as after a power loss, counts as healthy.
+    """
+    return sorted(machines, key=_deletion_sort_key)
+
+
+def _deletion_sort_key(machine: MachineRecord) -> tuple[_DeletionPriority, int, str]:
+    priority = _deletion_priority(machine)
+    age_rank = 0  # unless the pool's policy applies, the name decides
+    if priority is _DeletionPriority.HEALTHY:
+        created_at = int(machine.created_at.timestamp())
+        if machine.pool.deletion_order == "Oldest":
+            age_rank = created_at
+        elif machine.pool.deletion_order == "Newest":
+            age_rank = -created_at
+    return priority, age_rank, machine.name
+
+
+def _deletion_priority(machine: MachineRecord) -> _DeletionPriority:
+    if machine.deleted is not None:
+        return _DeletionPriority.DELETING
+    if DELETE_MACHINE in machine.annotations:
+        return _DeletionPriority.ANNOTATED
+    if not machine.has_node_ref or machine.conditions["NodeHealthy"].status == "False":
+        return _DeletionPriority.UNHEALTHY
+    return _DeletionPriority.HEALTHY
