@@ -1,4 +1,4 @@
 """Evaluate health checks by querying clusters and Prometheus.
 
-`guards.core.gate.conditions.checks` decides whether the results block a machine's removal.
+`guards.core.gate.replacements.checks` decides whether the results block a machine's removal.
 """

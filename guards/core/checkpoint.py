@@ -1,8 +1,9 @@
-"""Extract the part of the RunState that is persisted in the Lease, and restore it in the next pod.
+"""Carry the RunState through the Lease, to the next pod of a run and to the next run.
 
 A run outlives its pods in two ways. After a *restart*, the new pod continues with all that `extract_persisted_state`
 has saved. A *suspension* of the Workflow, as for an approval, is planned and may last days, so `state_for_suspension`
-keeps much less. In both cases, the next pod begins with `restore_run_state`.
+keeps much less. In both cases, the next pod begins with `restore_run_state`. A new run inherits a few fields through
+`with_history`.
 
 Each field of RunState declares in its metadata how it is treated:
 
@@ -17,6 +18,7 @@ from dataclasses import fields, is_dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
+from guards.core.lease_state import LeaseState
 from guards.core.observations import LifecycleStage
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
@@ -36,7 +38,6 @@ OPEN_ENDED_SUSPENSION = timedelta(days=14)
 
 Such a suspension has no end time, so this length is assumed.
 """
-
 
 _PERSISTED_FIELDS = [field for field in fields(RunState) if field.metadata["persisted"]]
 _WHOLE_RUN_FIELD_NAMES = [field.name for field in _PERSISTED_FIELDS if field.metadata["whole_run"]]
@@ -132,3 +133,55 @@ def _shift_timestamps(value: Any, offset: timedelta) -> Any:
         shifted = {field.name: _shift_timestamps(getattr(value, field.name), offset) for field in fields(value)}
         return replace(value, **shifted)
     return value
+
+
+def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
+    """Return the run state, extended with data that earlier runs stored in the Lease.
+
+    A new run inherits:
+
+    - how long each pool's replacements took, or else the typical duration from watch mode;
+    - the pools whose soak time or health checks an older release left unfinished;
+    - the hooks that are suspected of making a check fail, because their effect outlasts the run;
+    - the workloads that did not work, because a second failure can prevent another comparison;
+    - what is known about the API server's clock, and how long machines were seen down;
+    - the machines that may hold a last copy, and the hosts that are yet to be wiped.
+    """
+    if lease_state.run_state:
+        run_state = _inherit_from_earlier_run(run_state, lease_state.run_state)
+    return replace(
+        run_state,
+        replacement_durations={**_typical_durations(lease_state), **run_state.replacement_durations},
+        last_copy_names=run_state.last_copy_names.union(lease_state.last_copy_names),
+    )
+
+
+def _inherit_from_earlier_run(run_state: RunState, earlier: RunState) -> RunState:
+    """Return the run state with the fields that a new run takes over from the `earlier` one."""
+    has_polled = run_state.last_polled_at is not None
+    if not has_polled:
+        run_state = replace(run_state, clock_record=earlier.clock_record, downtimes=earlier.downtimes)
+    if not run_state.freed_hosts:
+        run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
+    return replace(
+        run_state,
+        replacement_durations={**earlier.replacement_durations, **run_state.replacement_durations},
+        # Pools with an unfinished soak time or health checks.
+        unconfirmed_pool_uids=run_state.unconfirmed_pool_uids.union(earlier.unconfirmed_pool_uids),
+        suspected_hooks_by_wait={**earlier.suspected_hooks_by_wait, **run_state.suspected_hooks_by_wait},
+        broken_workloads={**earlier.broken_workloads, **run_state.broken_workloads},
+        last_copy_names=run_state.last_copy_names.union(earlier.last_copy_names),
+    )
+
+
+def _typical_durations(lease_state: LeaseState) -> dict[str, tuple[timedelta, ...]]:
+    """Return each pool's typical replacement duration, as a history with a single sample."""
+    samples_by_pool: dict[str, tuple[timedelta, ...]] = {}
+    for pool, typical in lease_state.durations_by_pool.items():
+        if not typical.replacement_duration:
+            continue
+        duration = typical.replacement_duration
+        if typical.startup_duration:
+            duration = max(duration, typical.startup_duration)
+        samples_by_pool[pool] = (duration,)
+    return samples_by_pool

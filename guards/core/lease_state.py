@@ -2,17 +2,39 @@
 
 A pod can die at any time, and the next pod or run must know what it did. `LeaseState` holds that knowledge, and
 `guards.kube.lease.lock` stores it in the Lease's annotations.
+
+A reboot or delete is stored before it is sent, so that a crash cannot make a run repeat it:
+
+1. `with_remediation` adds it as `INTENDED`. If it is not sent after all, `without_remediation` takes it back.
+2. `with_remediation_state` records the response, such as `SENT`, and later the observed effect, such as `PROVEN`.
+3. `prune_remediations` drops it once its machine is gone and it no longer counts against `maxRemediations`.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Annotated
 
-from guards.core.last_run import LastRun
+from guards.core.model import Snapshot
 from guards.core.run_state import RunState
+from guards.core.verdict import Finding, Result, shrink_findings
+from guards.exits import Exit
 from guards.shared.stored import stored_as
+from guards.shared.text import all_commands_or_none
+
+MAX_REFUSED_REBOOTS = 3
+"""The number of refused reboots after which a run gives up on a machine."""
+REBOOT_RETRY_DELAY = timedelta(minutes=10)
+"""The delay before retrying a reboot that Talos refused. No other remediation action is retried."""
+
+BUDGET_PERIOD = timedelta(hours=24)
+"""The minimum time for which a reboot or delete counts against `maxRemediations`."""
+
+# The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
+MAX_SENTENCE_BYTES = 4_000
+MAX_COMMANDS_BYTES = 8_000
+MAX_CAUSES_BYTES = 6_000
 
 
 class Action(StrEnum):
@@ -40,11 +62,6 @@ class ActionState(StrEnum):
     REFUSED = "refused"
     """The machine or the API server definitely refused the call, so nothing was done."""
 
-
-MAX_REFUSED_REBOOTS = 3
-"""The number of refused reboots after which a run gives up on a machine."""
-REBOOT_RETRY_DELAY = timedelta(minutes=10)
-"""The delay before retrying a reboot that Talos refused. No other remediation action is retried."""
 
 UNCONFIRMED_STATES = (ActionState.INTENDED, ActionState.SENT, ActionState.UNKNOWN)
 """The states in which a remediation action still awaits confirmation."""
@@ -99,6 +116,45 @@ class ReplacementDurations:
 
 
 @dataclass(frozen=True, slots=True)
+class LastRun:
+    """The recorded result of a run. `exit` is None if the run started but has recorded no result.
+
+    A newer result normally replaces the older one. But if a control-plane run fails and a workers-only run follows, the
+    control plane may still be broken, so that failure is kept beside the newer result.
+    """
+
+    run_uid: Annotated[str, stored_as("run")]
+    """The Workflow's UID."""
+    workflow_name: Annotated[str, stored_as("workflow")]
+    """The Workflow's name, for messages."""
+    pool_generations: Annotated[Mapping[str, int], stored_as("generations")]
+    """Each pool's `metadata.generation` when the run last observed it, by pool UID.
+
+    Pools that the run did not monitor are left out.
+    """
+    exit: int | None
+    message: Annotated[str, stored_as("sentence")]
+    recorded_at: Annotated[datetime, stored_as("at")]
+    earlier_failed_run: Annotated["LastRun | None", stored_as("earlier")] = None
+    """The result of an older, failed run.
+
+    It is kept until a later run has supervised all the pools of that failed run.
+    """
+    pause_commands: Annotated[tuple[str, ...], stored_as("commands")] = ()
+    """The shell commands for pausing the rollout that the run suggested. They are not part of its status message."""
+    causes: tuple[Finding, ...] = field(default=(), compare=False)
+    """The findings for which the run failed, with their remedies."""
+    failure_label: Annotated[str, stored_as("label")] = field(default="", compare=False)
+    """The kind of failure with which the status message begins, such as `refused`. Often empty."""
+
+    @property
+    def result(self) -> Result:
+        """The stored parts of the run's result. A run that has stored no exit code gets `Exit.BUG`."""
+        code = Exit.BUG if self.exit is None else Exit(self.exit)
+        return Result(code, self.message, commands=self.pause_commands, causes=self.causes, label=self.failure_label)
+
+
+@dataclass(frozen=True, slots=True)
 class LeaseState:
     """The complete state stored in the Lease.
 
@@ -143,3 +199,130 @@ def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     if run_state is None or lease_state.saved_by_run_uid != run:
         return {"replaced": 0, "down": 0, "acts": action_count}
     return {"replaced": run_state.replaced_count, "down": run_state.peak_not_ready_count, "acts": action_count}
+
+
+def with_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
+    """Return the Lease state with a reboot or delete added to it.
+
+    Assert that this machine has not had the same action before.
+    """
+    before = find_remediation(lease_state, record.machine_uid, record.action)
+    assert before is None, f"once-only: second {record}, after {before}"
+    return replace(lease_state, remediations=(*lease_state.remediations, record))
+
+
+def with_remediation_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
+    """Return the Lease state with this action's state changed."""
+    records = []
+    for stored in lease_state.remediations:
+        if _is_same_action(stored, record):
+            records.append(replace(stored, state=state))
+        else:
+            records.append(stored)
+    return replace(lease_state, remediations=tuple(records))
+
+
+def without_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:
+    """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
+    assert record.state is ActionState.INTENDED
+    kept = tuple(stored for stored in lease_state.remediations if not _is_same_action(stored, record))
+    return replace(lease_state, remediations=kept)
+
+
+def prune_remediations(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
+    """Return the Lease state without the records of reboots and deletes that are no longer needed.
+
+    A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
+    the UIDs of machines that were absent in several polls in a row. One absence is not enough, because it may only mean
+    that a label was edited.
+    """
+    period_start = snapshot.taken_at - BUDGET_PERIOD
+    budgeted = find_budgeted_remediations(lease_state, snapshot)
+
+    kept = []
+    for record in lease_state.remediations:
+        may_count = record.recorded_at > period_start or record in budgeted
+        if may_count or record.is_unconfirmed or record.machine_uid not in gone:
+            kept.append(record)
+    return replace(lease_state, remediations=tuple(kept))
+
+
+def find_remediation(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
+    """Return the record of the machine's reboot or delete (`action`), or None.
+
+    Each action is taken at most once per machine, not counting reboots that Talos refused.
+    """
+    for record in lease_state.remediations:
+        if record.machine_uid == uid and record.action is action and not record.is_refused_reboot:
+            return record
+    return None
+
+
+def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
+    """Return the reboots of this machine that Talos refused, oldest first."""
+    records = lease_state.remediations
+    return tuple(record for record in records if record.machine_uid == uid and record.is_refused_reboot)
+
+
+def find_unconfirmed_remediation(lease_state: LeaseState) -> RemediationRecord | None:
+    """Return the reboot or delete whose effect is not confirmed yet, or None."""
+    return next((record for record in lease_state.remediations if record.is_unconfirmed), None)
+
+
+def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
+    """Return the remediation actions that count against the remediation budget.
+
+    An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
+    """
+    current_generations = pool_generations(snapshot)
+    period_start = snapshot.taken_at - BUDGET_PERIOD
+
+    budgeted = []
+    for record in lease_state.remediations:
+        if record.is_refused_reboot:
+            continue
+        is_pool_unchanged = current_generations.get(record.pool_uid) == record.pool_generation
+        if record.recorded_at > period_start or is_pool_unchanged:
+            budgeted.append(record)
+    return tuple(budgeted)
+
+
+def pool_generations(snapshot: Snapshot) -> dict[str, int]:
+    """Return each pool's `metadata.generation`, by pool UID."""
+    return {pool.uid: pool.generation for pool in snapshot.pools}
+
+
+def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
+    return (one.machine_uid, one.action, one.recorded_at) == (other.machine_uid, other.action, other.recorded_at)
+
+
+def with_run_result(last: LastRun, result: Result) -> LastRun:
+    """Return the record of a run with as much of its result as the Lease has room for."""
+    return replace(
+        last,
+        exit=int(result.exit),
+        message=result.reason_within(MAX_SENTENCE_BYTES),
+        pause_commands=all_commands_or_none(result.commands, MAX_COMMANDS_BYTES),
+        causes=shrink_findings(result.findings, MAX_CAUSES_BYTES),
+        failure_label=result.label,
+    )
+
+
+def find_uncovered_failure(last: LastRun | None, run_uid: str, pool_uids: Collection[str]) -> LastRun | None:
+    """Return the latest failed run that involved a pool outside this run's `pool_uids`, or None.
+
+    This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
+    this run's own.
+    """
+    if last is None:
+        return None
+    if last.run_uid == run_uid:
+        return last.earlier_failed_run
+
+    for stored_run in (last, last.earlier_failed_run):
+        if stored_run is None:
+            continue
+        has_failed = stored_run.exit not in (None, Exit.DONE)
+        if has_failed and any(uid not in pool_uids for uid in stored_run.pool_generations):
+            return replace(stored_run, earlier_failed_run=None)
+    return None

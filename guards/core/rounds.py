@@ -1,7 +1,11 @@
 """Data types for rounds: the groups of Argo steps that show one machine's replacement and run its hooks.
 
-The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from
-the Workflow's status.
+The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from the
+Workflow's status.
+
+Each round adds nodes to the Workflow's status, and Argo limits the size of that object. A large cluster with many hooks
+can therefore need more than one run. `bytes_per_machine` estimates that growth, in stored bytes after Argo's
+compression. `scripts/bench --size` checks the figures.
 """
 
 from collections.abc import Mapping
@@ -10,10 +14,12 @@ from datetime import datetime, timedelta
 from typing import Annotated
 
 from guards.core.workloads import WorkloadBaseline
+from guards.parameters import Parameters
 from guards.shared.durations import format_duration
-from guards.shared.hooks import Phase
+from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.remedies import Remedy
 from guards.shared.stages import Stage
+from guards.shared.storage import parse_storage
 from guards.shared.stored import stored_as
 
 MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
@@ -25,6 +31,22 @@ SIDE_EFFECT_PERIOD = timedelta(minutes=3)
 
 A hook that stops a daemon may make a health check fail only minutes later.
 """
+
+MAX_WORKFLOW_BYTES = 900_000
+"""The size of a compressed Workflow at which no further round starts.
+
+Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
+"""
+WORKFLOW_FULL_KEY = "no-room"
+"""The key of the finding with which a run ends when its Workflow is full."""
+MAX_ROUNDS_BYTES = MAX_WORKFLOW_BYTES - 160_000
+"""The bytes that are left for the rounds, after the templates and the other steps."""
+_BYTES_PER_ROUND = 850
+_BYTES_PER_PHASE = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
+_BYTES_PER_HOOK = 700
+"""The size of a hook with a short result. Each byte of a `beforeMachine` result is stored several times."""
+_BYTES_PER_STORAGE_STEP = 2_200
+"""The size of a built-in storage step with a typical result, such as that of Rook with four OSDs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,3 +191,16 @@ class RoundsStatus:
     """Whether the Workflow object has grown too large for further rounds."""
     unscheduled_hook_message: str = ""
     """The hook whose pod has not been scheduled within its timeout, and why. Argo would wait for ever."""
+
+
+def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:
+    """Estimate what the round of one machine of this pool adds to the Workflow."""
+    storage_steps = {entry.name for entry in parse_storage(parameters.storage)}
+    size = _BYTES_PER_ROUND
+    for phase, overhead in _BYTES_PER_PHASE.items():
+        names = select_hook_names(parameters.hooks, phase, [pool_key])
+        if names:
+            size += overhead
+        for name in names:
+            size += _BYTES_PER_STORAGE_STEP if name in storage_steps else _BYTES_PER_HOOK
+    return size

@@ -7,8 +7,7 @@ only what is wrong, skipped or worth a warning, so a probe without outcomes has 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.conditions.precondition_findings import outcome_to_finding
-from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, unmet_preconditions
+from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
 from guards.core.model import Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.gate.conditions.upgrade_path import default_etcd_version
+from guards.core.gate.machines.versions import default_etcd_version
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.releases import format_minor_version

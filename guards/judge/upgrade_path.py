@@ -6,8 +6,7 @@ Each rule takes a `Successor`, which describes the machine that a pool would cre
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.upgrade_path import check_version_change
-from guards.core.gate.machines.versions import describe_version_skew
+from guards.core.gate.machines.versions import check_version_change, describe_version_skew
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import BLANK_POOL, Successor
 from guards.shared import sentences

@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Any, cast
 
-from guards.core.last_run import LastRun
+from guards.core.lease_state import LastRun
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.shared.hooks import Phase

@@ -8,7 +8,6 @@ from dataclasses import fields, is_dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from guards.core.findings import shrink_findings
 from guards.core.history import (
     Ended,
     Event,
@@ -19,6 +18,7 @@ from guards.core.history import (
     PermitChanged,
     ReplacementChanged,
 )
+from guards.core.verdict import shrink_findings
 from guards.output.timeline import HeadTailBuffer
 from guards.shared.text import all_commands_or_none, printable, truncate_bytes
 

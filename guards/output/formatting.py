@@ -4,9 +4,8 @@ import math
 import re
 from datetime import datetime
 
-from guards.core.findings import shrink_findings
 from guards.core.history import Ended, FindingReported
-from guards.core.verdict import Finding, Result
+from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
 from guards.shared import sentences, suspension

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.model import Machine
-from guards.core.preconditions.host_demand import machines_to_replace
+from guards.core.preconditions.host_supply import machines_to_replace
 from guards.core.preconditions.hosts import Host, HostProblem, HostState, Inventory
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.probes.context import ProbeContext

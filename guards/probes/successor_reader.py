@@ -6,8 +6,7 @@ line number. A value from the cluster has `NO_LOCATION` instead.
 
 from dataclasses import replace
 
-from guards.core.gate.conditions.upgrade_path import members_at_next_join
-from guards.core.gate.machines.versions import parse_version_numbers
+from guards.core.gate.machines.versions import members_at_next_join, parse_version_numbers
 from guards.core.model import Machine, Pool
 from guards.judge.kubeadm import needs_kubelet_binding
 from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Member, Successor

@@ -17,8 +17,14 @@ from guards.core.hosts import reboots
 from guards.core.hosts.last_copies import (
     needs_storage_read,
 )
-from guards.core.hosts.next_hosts import with_next_hosts
-from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited, vacated_hosts, with_host, with_servers
+from guards.core.hosts.tracking import (
+    can_read_servers,
+    is_any_host_awaited,
+    vacated_hosts,
+    with_host,
+    with_next_hosts,
+    with_servers,
+)
 from guards.core.poll import Poll
 from guards.core.verdict import Verdict
 from guards.kube.errors import KubeError

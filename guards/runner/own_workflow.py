@@ -9,9 +9,8 @@ from datetime import datetime
 
 from guards.core.gate import commands
 from guards.core.poll import Poll
-from guards.core.rounds import RoundsStatus
+from guards.core.rounds import WORKFLOW_FULL_KEY, RoundsStatus
 from guards.core.verdict import Finding, Verdict
-from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.endings import has_failed_for_size

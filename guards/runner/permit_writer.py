@@ -19,8 +19,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from guards.core.explain.gate_summary import summarize_gate
-from guards.core.gate.conditions.records import current_records
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.replacements.records import current_records
 from guards.core.history import PermitChanged
 from guards.core.invariants.check import find_permit_violations
 from guards.core.permits import Gate, Permit

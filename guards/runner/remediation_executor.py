@@ -12,14 +12,19 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 
 from guards.core.evidence import TalosAnswer, TalosAnswers
-from guards.core.lease_state import Action, ActionState, RemediationRecord
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    RemediationRecord,
+    with_remediation,
+    with_remediation_state,
+    without_remediation,
+)
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder, decide_remediation
+from guards.core.remediation.advice import RemediationOrder, decide_remediation, find_down_machines
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe, is_evidence_too_old
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.remediation.stuck import find_down_machines
-from guards.core.remediation_log import with_remediation, with_remediation_state, without_remediation
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding

@@ -8,13 +8,12 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from guards.core.evidence import TalosAnswers
+from guards.core.lease_state import find_unconfirmed_remediation, with_remediation_state
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import decide_remediation
+from guards.core.remediation.advice import decide_remediation, find_down_machines
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.remediation.stuck import find_down_machines
-from guards.core.remediation_log import find_unconfirmed_remediation, with_remediation_state
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.ports import Clock, ManagementCluster

@@ -9,9 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.explain.other_runs import findings_with_start
-from guards.core.findings import collect_remedies
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (
@@ -24,11 +22,15 @@ from guards.core.request_record import (
     with_observed_specs,
     with_stop,
 )
-from guards.core.requests.admission import decline_unrequested_run, refuse_run_of_older_workflow
+from guards.core.requests.admission import (
+    decline_unrequested_run,
+    record_admitted_run,
+    record_declined_run,
+    refuse_run_of_older_workflow,
+)
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
-from guards.core.requests.recording import record_admitted_run, record_declined_run
-from guards.core.verdict import Result
+from guards.core.verdict import Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.endings import classify_deliberate_end, classify_ending

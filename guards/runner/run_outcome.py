@@ -5,7 +5,7 @@ Each step stores the record from `build_last_run`. The Workflow's exit handler t
 
 from datetime import datetime, timedelta
 
-from guards.core.last_run import LastRun, find_uncovered_failure, with_run_result
+from guards.core.lease_state import LastRun, find_uncovered_failure, with_run_result
 from guards.core.poll import Poll
 from guards.core.rollout.rules.supervised_specs import supervised_generations
 from guards.core.verdict import Result

@@ -15,14 +15,17 @@ while another machine was down or wiped.
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state, state_for_suspension
-from guards.core.inheritance import with_history
-from guards.core.last_run import LastRun, with_run_result
-from guards.core.lease_state import LeaseState, is_run_under_way
+from guards.core.checkpoint import (
+    extract_persisted_state,
+    is_same_state,
+    restore_run_state,
+    state_for_suspension,
+    with_history,
+)
+from guards.core.lease_state import LastRun, LeaseState, is_run_under_way, prune_remediations, with_run_result
 from guards.core.model import Snapshot
 from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
-from guards.core.remediation_log import prune_remediations
 from guards.core.rollout.tracking.timings import updated_paces
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Result, Wait

@@ -4,8 +4,7 @@ import json
 import re
 from dataclasses import replace
 
-from guards.core.findings import shrink_findings
-from guards.core.verdict import Decision, Finding, Result
+from guards.core.verdict import Decision, Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.step_results import read_steps

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from guards.core.gate.commands import format_rerun_flags
 from guards.core.lease_state import LeaseState, collect_run_metrics
-from guards.core.requests.waiting_work import end_of_run_notice
+from guards.core.requests.notices import end_of_run_notice
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,

@@ -8,7 +8,7 @@ operator believes that it has ended.
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.explain.retries import max_retry_delay
+from guards.core.explain.back_off import max_retry_delay
 from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.model import Snapshot

@@ -12,8 +12,8 @@ so the command refuses, and says how to *mark* w-2 with the `delete-machine` ann
 from typing import NamedTuple
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.overrides import last_copy_warning
-from guards.core.gate.conditions.replacement_limit import machines_with_data
+from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.remedies import last_copy_warning
 from guards.core.gate.machines.removals import Removal
 from guards.core.model import Machine
 from guards.core.permits import MACHINE, Permit

@@ -2,8 +2,12 @@
 
 from collections.abc import Iterator
 
-from guards.core.gate.machines.accounting import is_gate_open, usable_permits
-from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down
+from guards.core.gate.machines.accounting import (
+    count_stable_machines,
+    count_worst_case_down,
+    is_gate_open,
+    usable_permits,
+)
 from guards.core.gate.plan import plan
 from guards.core.model import Pool, Ready
 from guards.core.permits import Permit

@@ -7,7 +7,7 @@ evaluates the same rules as a run, and words each objection as a warning.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.conditions.replacement_limit import find_blocking_replacements
+from guards.core.gate.conditions.data_safety import find_blocking_replacements
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.plan import all_holds

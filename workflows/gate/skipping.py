@@ -8,7 +8,7 @@ advice, so `--since` ties the command to the removal that they have seen.
 from dataclasses import dataclass
 
 from guards.core.explain.skipping import close_record_remedy, skip_hooks_remedy
-from guards.core.gate.conditions.comparisons import skip_workloads_remedy
+from guards.core.gate.replacements.baselines import skip_workloads_remedy
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

@@ -6,7 +6,7 @@ most preconditions, which only a run's pods evaluate. Such a failure normally st
 """
 
 from guards.core.gate.conditions.preconditions import RULES_BY_PROBE
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.rollout.rules.outlook import has_work_left

@@ -2,8 +2,7 @@
 
 from datetime import datetime
 
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.permits import Override
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

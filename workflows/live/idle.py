@@ -5,10 +5,9 @@ Two things wait for a run: a removal that the gate holds, and a replacement that
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.completion import needs_run_to_complete
-from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.poll import Poll
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.wording import join_truncated

@@ -19,7 +19,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter, model_validator
 
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
 from guards.shared import sentences

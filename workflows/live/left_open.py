@@ -14,12 +14,12 @@ from typing import NamedTuple
 
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
-from guards.core.gate.conditions.comparisons import (
+from guards.core.gate.replacements.baselines import (
     needs_workload_comparison,
     revert_commit_remedy,
     skip_workloads_remedy,
 )
-from guards.core.gate.conditions.completion import needs_run_to_complete
+from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait

@@ -6,9 +6,9 @@ check, the wait says that the result is unknown.
 
 from dataclasses import replace
 
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.conditions.preconditions import RULES_BY_PROBE
 from guards.core.gate.machines.removals import Removal
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.waits import find_waits
 from guards.core.model import Pool
 from guards.core.poll import Poll

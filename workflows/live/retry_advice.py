@@ -12,12 +12,12 @@ A retry that still has that flag gets a warning of its own from `unfinished_reve
 from collections.abc import Iterator
 
 from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
-from guards.core.gate.conditions.checks import checks_for_pools, is_failing_check
-from guards.core.gate.conditions.comparisons import needs_workload_comparison
-from guards.core.gate.conditions.hooks import find_successor
 from guards.core.gate.machines.health import is_reverted
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.baselines import needs_workload_comparison
+from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
+from guards.core.gate.replacements.hooks import find_successor
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding

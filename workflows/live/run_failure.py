@@ -3,9 +3,8 @@
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.findings import collect_remedies
 from guards.core.poll import Poll
-from guards.core.verdict import Finding, Result
+from guards.core.verdict import Finding, Result, collect_remedies
 from guards.exits import Exit
 from guards.shared import sentences
 from guards.shared.remedies import Purpose, Remedy, drop_revert_priority

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.inheritance import with_history
+from guards.core.checkpoint import with_history
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.verdict import Finding
 from workflows.live.insight import Insight, Level

@@ -15,8 +15,7 @@ At each poll, the CLI calls `merge_run_parameters`, and then builds the run stat
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.checkpoint import restore_run_state
-from guards.core.inheritance import with_history
+from guards.core.checkpoint import restore_run_state, with_history
 from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import is_ready

@@ -11,9 +11,9 @@ outcome but no request record, so the two can be about different runs.
 
 from collections.abc import Iterator
 
-from guards.core.explain.assessment import offered_repair_runs
-from guards.core.gate.conditions.completion import awaits_control_plane
+from guards.core.explain.remedies import offered_repair_runs
 from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending
 from guards.core.requests.stops import describe_stop

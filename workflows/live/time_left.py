@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.concurrency import estimate_total_time
+from guards.core.gate.conditions.replacement_times import estimate_total_time
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool, Snapshot

@@ -7,10 +7,10 @@ do: withhold its permits, evaluate the precondition itself, or miss the problem 
 from collections.abc import Iterable, Iterator
 
 from guards.core.explain.unchecked import WARNING_KEY, disabled_probes, unchecked_finding, unchecked_preconditions
-from guards.core.gate.conditions.precondition_findings import outcome_to_finding
 from guards.core.gate.conditions.preconditions import (
     RULES_BY_PROBE,
     is_outcome_waived,
+    outcome_to_finding,
     pools_to_replace,
     precondition_outcomes,
     unmet_preconditions,

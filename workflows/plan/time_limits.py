@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, timedelta
 from zoneinfo import ZoneInfoNotFoundError
 
-from guards.core.explain.retries import expected_back_off
+from guards.core.explain.back_off import expected_back_off
 from guards.shared.window_parsing import parse_windows
 from guards.shared.windows import upcoming_occurrences
 from workflows.live.gate import are_all_pools_gated

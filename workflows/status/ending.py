@@ -6,9 +6,8 @@ built from the run's result and not from a new poll, so it leaves out most of th
 
 from dataclasses import replace
 
-from guards.core.findings import collect_remedies
 from guards.core.rollout.rules.pause_commands import pause_remedy
-from guards.core.verdict import Result
+from guards.core.verdict import Result, collect_remedies
 from guards.shared import sentences
 from guards.shared.remedies import Purpose, Risk
 from guards.shared.text import printable, split_clauses

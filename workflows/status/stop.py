@@ -8,9 +8,9 @@ in the queue are ended, and the active run is ended last. Runs that people have 
 from collections.abc import Iterator
 from contextlib import suppress
 
-from guards.core.gate.conditions.completion import needs_run_to_complete
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.request_record import RequestRecord, with_generation, with_stop
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands

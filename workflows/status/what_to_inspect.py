@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from guards.core.explain.new_machines import may_come_up
 from guards.core.explain.overdue import remedies_for_wait, undo_hook_remedies
 from guards.core.gate.commands import describe_machines
-from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import may_need_operator

@@ -6,7 +6,7 @@ exceed either limit. This module reads the cluster once, and makes the same fore
 
 from datetime import timedelta
 
-from guards.core.inheritance import with_history
+from guards.core.checkpoint import with_history
 from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.run_state import RunState

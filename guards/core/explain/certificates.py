@@ -11,10 +11,10 @@ from datetime import datetime
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step
 from guards.core.gate import commands
 from guards.core.gate.conditions.canary import canary_settings
-from guards.core.gate.conditions.checks import longest_stable_for
-from guards.core.gate.conditions.permit_periods import earliest_start, required_window_time
+from guards.core.gate.conditions.windows import earliest_start, required_window_time
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.gate.replacements.checks import longest_stable_for
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding

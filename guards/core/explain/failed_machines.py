@@ -8,17 +8,16 @@ or decide to wipe it.
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from guards.core.explain.manual_delete import manual_delete_remedy
-from guards.core.explain.manual_repairs import sibling_machines
+from guards.core.explain.manual_repairs import manual_delete_remedy, sibling_machines
 from guards.core.explain.new_machines import is_starting
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.upgrade_path import revert_limit
 from guards.core.gate.machines.damage import recorded_last_copies
-from guards.core.gate.machines.data_holders import hosts_keep_disks
 from guards.core.gate.machines.health import is_down, never_had_a_node
+from guards.core.gate.machines.last_copies import hosts_keep_disks
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
+from guards.core.gate.machines.versions import revert_limit
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll, is_available
 from guards.core.wording import join_machine_names

@@ -1,20 +1,95 @@
-"""Summarize what the gate is doing: which machine goes next, or what that machine is waiting for."""
+"""Report what the gate is doing: which machine goes next, or what that machine is waiting for.
+
+`report_gate_state` gives the full state for the log and `status`: each pool's next removal, then anything unusual.
+`summarize_gate` gives one line.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.checks import is_routine_wait
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.explain.back_off import short_window_findings
+from guards.core.explain.manual_repairs import manual_repair_findings
+from guards.core.explain.unused_permits import unused_permit_findings
+from guards.core.gate import commands
 from guards.core.gate.conditions.workloads import find_broken_workloads
+from guards.core.gate.machines.accounting import gate_of, usable_permits
+from guards.core.gate.machines.attribution import find_unpermitted_removals, find_unpermitted_updates
 from guards.core.gate.machines.roster import find_record_pool
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.checks import is_routine_wait
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.shared import sentences
+from guards.shared.remedies import Purpose, multi_command_remedy
+from guards.shared.text import printable
+
+_MAX_OVERRIDE_NOTE_LENGTH = 200  # an override's author and reason are free text
 
 _MAX_OUTLINE_ENTRIES = 3
+
+
+def report_gate_state(poll: Poll) -> Iterator[Finding]:
+    """Yield all gate findings for the log and the status screen. Yield nothing in watch mode."""
+    if not poll.parameters.enforce:
+        return
+    for wait in poll.run_state.waits:
+        if wait.rule == "deadlock":
+            yield Finding(wait.rule, wait.reason, remedies=wait.remedies)
+    for pool_plan in plan(poll):
+        yield _pool_status(pool_plan)
+    yield from _other_wait_findings(poll)
+    yield from _replacement_findings(poll)
+    yield from _uncompared_workload_findings(poll)
+
+    yield from unused_permit_findings(poll)
+    for pool_plan in plan(poll):
+        yield from short_window_findings(poll, pool_plan.pool)
+    yield from _override_findings(poll)
+    yield from manual_repair_findings(poll)
+    yield from _unpermitted_findings(poll)
+
+
+def _uncompared_workload_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield what `preconditions.workloads` does not cover in the replacements in progress."""
+    if not poll.parameters.compares_workloads:
+        return
+    for record in open_replacements(poll):
+        if record.removal_started_at is None or record.is_scale_down:
+            continue
+        baseline = record.workload_baseline
+        if baseline is None:
+            yield Finding("baseline", f"{record.name} has no baseline, so its workloads are not compared")
+        elif not baseline.was_read:
+            yield Finding("baseline", f"{record.name} has no baseline, so only the control plane's pods are compared")
+        elif baseline.omitted_count:
+            yield Finding("baseline", f"{baseline.omitted_count} further workloads of {record.name} are not compared")
+
+
+def _override_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield who has opened the gate, and how to close it."""
+    for override in gate_of(poll.snapshot).overrides:
+        # An override for a single removal is not worth reporting once it can no longer be used.
+        if override.kind in (MACHINE, MACHINE_SET) and override.as_permit not in usable_permits(poll):
+            continue
+
+        author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
+        text = f"opened{override.expiry_suffix} by {author_and_reason}"
+        command = commands.cli(poll, "gate close")
+        close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
+        yield Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
+
+
+def _unpermitted_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the removals and in-place updates that the gate has not permitted."""
+    for machine in find_unpermitted_removals(poll.snapshot):
+        causes = "expected after a manual delete or a remediation; otherwise the gate was bypassed"
+        yield Finding("unpermitted", f"is being removed without a permit: {causes}", f"Machine {machine.name}")
+    for machine in find_unpermitted_updates(poll.snapshot):
+        text = "is being updated in place without a permit"
+        yield Finding("unpermitted", text, subject=f"Machine {machine.name}", remedies=(commands.CHECK_INSTALLATION,))
 
 
 def summarize_gate(poll: Poll, limit: int = sentences.UNLIMITED) -> str:
@@ -24,16 +99,16 @@ def summarize_gate(poll: Poll, limit: int = sentences.UNLIMITED) -> str:
 
 def outline_gate(poll: Poll) -> list[Finding]:
     """Return the gate's state for the next few pools to roll out, or else the first few open replacements."""
-    pending = [pool_status(pool_plan) for pool_plan in plan(poll)[:_MAX_OUTLINE_ENTRIES]]
-    pending += other_wait_findings(poll)
+    pending = [_pool_status(pool_plan) for pool_plan in plan(poll)[:_MAX_OUTLINE_ENTRIES]]
+    pending += _other_wait_findings(poll)
     if pending:
         return pending
-    if in_progress := list(replacement_findings(poll)):
+    if in_progress := list(_replacement_findings(poll)):
         return in_progress[:_MAX_OUTLINE_ENTRIES]
     return [Finding(rule="", text="no removal is pending")]
 
 
-def pool_status(pool_plan: PoolGatePlan) -> Finding:
+def _pool_status(pool_plan: PoolGatePlan) -> Finding:
     """Describe the gate's plan for one pool, such as "w-1 goes next" or "w-1 is held: the control plane goes first"."""
     pool, blocker = pool_plan.pool, pool_plan.blocking_finding
     if pool_plan.allowed_removals or blocker is None:
@@ -54,7 +129,7 @@ def pool_status(pool_plan: PoolGatePlan) -> Finding:
     return replace(blocker, text=f"{removal} {verb}: {blocker.text}", subject=pool.reference)
 
 
-def other_wait_findings(poll: Poll) -> list[Finding]:
+def _other_wait_findings(poll: Poll) -> list[Finding]:
     """Return the run's waits, such as a soak time or an approval, that no other finding shows."""
     waits = []
     for pool_plan in plan(poll):
@@ -83,7 +158,7 @@ def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
             yield Finding(broken.rule, text, broken.pool, remedies=broken.remedies, key=broken.key)
 
 
-def replacement_findings(poll: Poll) -> Iterator[Finding]:
+def _replacement_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a status finding for each replacement in progress, stating what it is waiting for."""
     for record in open_replacements(poll):
         if record.removal_started_at:

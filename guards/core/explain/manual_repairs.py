@@ -1,28 +1,30 @@
 """Advise an operator to mark or delete a failed machine that its controller will not remove.
 
 A permit only allows a removal, and the controller still chooses the machine. If it would choose a healthy one, the
-operator must mark the failed machine with the `delete-machine` annotation. If a control-plane provider removes
-nothing while etcd is unhealthy, the operator must delete the Machine.
+operator must mark the failed machine with the `delete-machine` annotation. If a control-plane provider removes nothing
+while etcd is unhealthy, the operator must delete the Machine.
+
+The gate does not hold a manual delete, so the operator must verify that etcd keeps its quorum without the machine.
 """
 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.manual_delete import manual_delete_remedy
-from guards.core.explain.unused import passed_over_members
+from guards.core.explain.unused_permits import passed_over_members
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check
-from guards.core.gate.conditions.marking import marking_remedy
+from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Risk, Step, safe_remedy
+from guards.shared.resources import MACHINES
 
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
@@ -152,3 +154,31 @@ def _last_copy_note(poll: Poll) -> str:
     if not reasons:
         return ""
     return f" (its disks may hold the last copy, because {join_truncated(reasons)})"
+
+
+def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy:
+    """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks.
+
+    The instruction begins with `condition`, such as "if cp-1 does not recover".
+    """
+    members = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    peers = [peer for peer in members if peer is not machine]
+    # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.
+    joined = [peer for peer in peers if peer.addresses or peer.node_name]
+    if not joined:
+        reason = f"{machine.name} is the only control-plane machine"
+        if peers:
+            reason += " that has joined"
+        return safe_remedy(f"{reason}, so do not delete it: etcd's data would go with it")
+
+    health = "that all other members are healthy and have one leader"
+    majority = "check that they are a majority of the members, so that etcd keeps its quorum"
+    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
+        etcd = commands.talosctl(joined, "etcd")
+        checks = (Step(f"{condition}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
+    else:
+        checks = (Step(f"{condition}, check with etcdctl {health}"), Step(majority))
+
+    text = f"delete {machine.name} only if both are true, which skips all checks"
+    delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
+    return Remedy(text, delete, loss=Risk.QUORUM, first=checks)

@@ -12,12 +12,11 @@ from collections.abc import Iterator
 from guards.core.explain.retry_runs import suggest_retries
 from guards.core.explain.skipping import skip_hooks_remedies, skip_or_close_remedies
 from guards.core.gate import commands
-from guards.core.gate.conditions.after_hooks import are_after_hooks_due
-from guards.core.gate.conditions.blame import blame_key
-from guards.core.gate.conditions.checks import is_failing_check
-from guards.core.gate.conditions.overrides import overrides_unless_last_copy
-from guards.core.gate.conditions.records import open_replacements, pool_reference
+from guards.core.gate.conditions.remedies import overrides_unless_last_copy
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import are_after_hooks_due, blame_key
+from guards.core.gate.replacements.records import open_replacements, pool_reference
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

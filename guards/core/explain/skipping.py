@@ -10,15 +10,15 @@ from collections.abc import Iterator
 
 from guards.core.explain.new_machines import may_come_up
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_for_pools
-from guards.core.gate.conditions.comparisons import needs_workload_comparison, skip_workloads_remedy
-from guards.core.gate.conditions.completion import has_data_safeguards
-from guards.core.gate.conditions.hooks import find_open_round, find_successor
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.data_holders import down_machines_with_data
 from guards.core.gate.machines.emptiness import never_ready_workers
 from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.replacements.baselines import needs_workload_comparison, skip_workloads_remedy
+from guards.core.gate.replacements.checks import checks_for_pools
+from guards.core.gate.replacements.hooks import find_open_round, find_successor
+from guards.core.gate.replacements.records import has_data_safeguards
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

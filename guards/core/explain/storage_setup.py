@@ -6,12 +6,11 @@ the rollout, so the run reports the failure in advance, and the operator can cor
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.data_loss import find_wipe_blockers, machines_to_wipe
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import removal_candidates
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding

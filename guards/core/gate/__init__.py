@@ -7,8 +7,8 @@
 5. `waits`: the delays that the user has configured, such as soak time and checks, with a table of their own.
 6. `transitions`: turns the permits of the allowed removals into the next status of the RolloutPermit.
 
-`conditions` has one module for each subject of a hold or a wait. `machines` has the facts below them: `health`
-classifies a machine, `accounting` counts what every usable permit could remove, and `tracking` follows replacements.
+`conditions` has one module for each subject of a hold or a wait. Below it, `replacements` decides when an earlier
+replacement is complete, and `machines` has the facts. `commands` builds the commands that remedies suggest.
 
 docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.explain` only reports: it cannot
 cause a permit.

@@ -7,16 +7,13 @@ comparison with that baseline. Both take requests to the workload cluster, which
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.conditions.baselines import find_stored_baseline
-from guards.core.gate.conditions.checks import is_failing_check
-from guards.core.gate.conditions.comparisons import build_comparison
-from guards.core.gate.conditions.departures import with_pending_hooks
-from guards.core.gate.conditions.passed import watched_records
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.baselines import build_comparison, find_stored_baseline, watched_records
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 

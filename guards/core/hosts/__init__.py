@@ -1,6 +1,6 @@
 """Get a freed host without a BMC wiped. Sidero cannot reboot it, so a run does, or asks an operator to.
 
-`tracking` follows each host from its Machine's permit to its wipe, and `peers` records the other Machines meanwhile.
-`last_copies` decides whether its data is still needed, `reboots` whether a run may reboot it, and `advice` tells an
-operator when to step in.
+A run reboots a host once Sidero has released it (`tracking`), if its Machine left with a permit and the same Talos
+installation still answers (`reboots`), and if its data is not needed (`last_copies`). Otherwise `advice` tells an
+operator when to step in. The runner reads the facts for these decisions, and sends the request.
 """

@@ -18,8 +18,13 @@ from collections.abc import Iterable
 from guards.core.freed import DataRisk, FreedHost, HostStage
 from guards.core.gate.conditions.heartbeats import cluster_heartbeat_waits, is_heartbeat_failure
 from guards.core.gate.machines.roster import find_record_pool, is_departing
-from guards.core.hosts.peers import down_machine_names, serving_machine_names
-from guards.core.hosts.tracking import find_host_replacement, is_needed_for_successor, vacated_hosts
+from guards.core.hosts.tracking import (
+    down_machine_names,
+    find_host_replacement,
+    is_needed_for_successor,
+    serving_machine_names,
+    vacated_hosts,
+)
 from guards.core.poll import Poll
 from guards.core.wording import join_truncated
 from guards.shared.preconditions import is_waived

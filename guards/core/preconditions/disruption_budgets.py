@@ -7,16 +7,104 @@ would never allow an eviction, and a pod that two budgets select.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import combinations
 
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.preconditions.eviction_model import FINISHED_PHASES, DisruptionBudget, DrainObstacle, Pod, PodIndex
-from guards.core.preconditions.eviction_refusals import allows_eviction_now, find_permanent_refusal
 from guards.shared.labels import Selector
-from guards.shared.remedies import safe_remedy
+from guards.shared.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
+
+_FINISHED_PHASES = ("Succeeded", "Failed")
 
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False)  # hashed by identity: two replicas can look alike
+class Pod:
+    """The properties of a pod that decide whether a drain can evict it."""
+
+    namespace: str
+    node_name: str
+    labels: Mapping[str, str]
+    phase: str
+    is_ready: bool
+    is_terminating: bool
+    is_mirror_pod: bool
+    controller_kind: str
+    """The kind of its controller; empty if it has none."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DisruptionBudget:
+    """A PodDisruptionBudget with the status that the disruption controller has written."""
+
+    namespace: str
+    name: str
+    selector: Selector | None
+    """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
+    has_absolute_min_available: bool
+    """Whether `minAvailable` is an absolute number.
+
+    Kubernetes then computes `status.expectedPods` from the existing pods, and not from their controllers' replica
+    counts.
+    """
+    always_evicts_unhealthy: bool
+    """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
+    is_status_current: bool
+    """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
+    sync_failed: bool
+    expected_pods: int
+    """`status.expectedPods`."""
+    desired_healthy: int
+    """`status.desiredHealthy`."""
+    disruptions_allowed: int
+    """`status.disruptionsAllowed`."""
+
+    def selects(self, pod: Pod) -> bool:
+        return pod.namespace == self.namespace and self.selector is not None and self.selector.matches(pod.labels)
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class DrainObstacle:
+    """A PodDisruptionBudget that blocks a pod's eviction no matter how long the drain waits."""
+
+    budget_name: str
+    status: Status
+    cause: str
+    remedy: Remedy
+
+
+class _PodIndex:
+    """Looks up pods by namespace and label.
+
+    Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
+    """
+
+    def __init__(self, pods: Iterable[Pod]) -> None:
+        self._by_namespace: dict[str, list[Pod]] = {}
+        self._by_label: dict[tuple[str, str, str], list[Pod]] = {}
+        for pod in pods:
+            self._by_namespace.setdefault(pod.namespace, []).append(pod)
+            for label, value in pod.labels.items():
+                self._by_label.setdefault((pod.namespace, label, value), []).append(pod)
+
+    def find_by_label(self, namespace: str, label: str, value: str) -> list[Pod]:
+        return self._by_label.get((namespace, label, value), [])
+
+    def find_selected(self, budget: DisruptionBudget) -> list[Pod]:
+        return [pod for pod in self._find_candidates(budget) if budget.selects(pod)]
+
+    def _find_candidates(self, budget: DisruptionBudget) -> list[Pod]:
+        """Return the pods that the budget may select: those with its rarest label, or else its whole namespace."""
+        if not budget.selector or not budget.selector.match_labels:
+            return self._by_namespace.get(budget.namespace, [])
+        labels = budget.selector.match_labels
+        pods_per_label = [self.find_by_label(budget.namespace, label, value) for label, value in labels.items()]
+        return min(pods_per_label, key=len)
 
 
 def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
@@ -29,7 +117,7 @@ def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
     for budget in budgets:
         if budget.selector is not None:
             selectors_by_namespace.setdefault(budget.namespace, []).append(budget.selector)
-            if not allows_eviction_now(budget):
+            if not _allows_eviction_now(budget):
                 namespaces.add(budget.namespace)
 
     for namespace, selectors in selectors_by_namespace.items():
@@ -44,12 +132,12 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
     `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
     selects.
     """
-    index = PodIndex(pods)
+    index = _PodIndex(pods)
     budgets_by_pod: defaultdict[Pod, list[DisruptionBudget]] = defaultdict(list)
     refusal_by_pod: dict[Pod, DrainObstacle] = {}
     for budget in sorted(budgets, key=str):
         selected = index.find_selected(budget)
-        refusal = find_permanent_refusal(budget, selected, index)
+        refusal = _find_permanent_refusal(budget, selected, index)
         for pod in selected:
             budgets_by_pod[pod].append(budget)
             is_exempt = budget.always_evicts_unhealthy and not pod.is_ready
@@ -72,7 +160,7 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
     opts_out = drain_behavior in ("skip", "wait-completed", "waitcompleted")
     if pod.is_mirror_pod or pod.controller_kind == "DaemonSet" or opts_out:
         return False  # Cluster API does not evict it
-    is_inactive = pod.phase == "Pending" or pod.phase in FINISHED_PHASES
+    is_inactive = pod.phase == "Pending" or pod.phase in _FINISHED_PHASES
     return not (pod.is_terminating or is_inactive)
 
 
@@ -110,3 +198,66 @@ def budget_outcomes(
                 machine_name=machine.name,
                 remedies=(obstacle.remedy,),
             )
+
+
+def _allows_eviction_now(budget: DisruptionBudget) -> bool:
+    return budget.is_status_current and budget.disruptions_allowed > 0
+
+
+def _find_permanent_refusal(
+    budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex
+) -> DrainObstacle | None:
+    """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
+
+    None if it would allow one.
+
+    For example, take `minAvailable: 2` and two healthy pods. If a third pod is restarting, a drain only has to wait. If
+    there is no third pod, neither of the two can ever be evicted.
+    """
+    name = str(budget)
+    command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
+    describe = in_workload_cluster(inspection_remedy(f"check {name}", command))
+    if _allows_eviction_now(budget):
+        return None
+    if budget.sync_failed:  # the controller then leaves observedGeneration as it was
+        cause = "cannot be computed by its controller (SyncFailed)"
+        return DrainObstacle(name, Status.FAILED, cause=cause, remedy=describe)
+    if not budget.is_status_current:
+        return DrainObstacle(name, Status.UNKNOWN, cause="has no status for its current spec yet", remedy=describe)
+    if not budget.expected_pods:
+        fix = safe_remedy(f"set minAvailable of {name} to a number")
+        return DrainObstacle(name, Status.FAILED, cause="expects no pods and allows no eviction", remedy=fix)
+
+    alive = [pod for pod in selected if pod.phase not in _FINISHED_PHASES]
+    unmanaged = sum(not pod.controller_kind for pod in alive)  # replica counts do not include these
+    max_healthy = len(alive) if budget.has_absolute_min_available else budget.expected_pods + unmanaged
+    if max_healthy > budget.desired_healthy:
+        return None
+
+    cause = f"requires {budget.desired_healthy} of {max_healthy} pods to stay healthy"
+    advice = _advice_for_strict_budget(budget, alive, index)
+    return DrainObstacle(name, Status.FAILED, cause=cause, remedy=safe_remedy(advice))
+
+
+def _advice_for_strict_budget(budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex) -> str:
+    """Return how to let a drain pass. Longhorn and CloudNativePG manage their own budgets, so their advice differs."""
+    owners = {pod.controller_kind for pod in selected}
+    waiver = f"disruption-budget/{budget.namespace}"
+    if owners == {"InstanceManager"}:
+        return (
+            "Longhorn's operator lifts it during the drain unless the Node has a last replica, so add a `storage` "
+            f"entry of kind longhorn, or waive {waiver}/instance-manager-* for all Nodes"
+        )
+    if owners == {"Cluster"} and budget.name.endswith("-primary"):
+        database = budget.name.removesuffix("-primary")
+        instances = index.find_by_label(budget.namespace, "cnpg.io/cluster", database)
+        if sum(pod.controller_kind == "Cluster" for pod in instances) < 2:
+            return (
+                f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "
+                "over, or accept an outage and set its spec.enablePDB to false"
+            )
+        return (
+            "CloudNativePG's operator lifts it by a switchover, so add a `storage` entry of kind cloudnativepg, or "
+            f"waive {waiver}/*-primary"
+        )
+    return f"add a replica, or relax the budget {budget}"

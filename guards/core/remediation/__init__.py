@@ -1,5 +1,6 @@
-"""Decide whether a stuck machine may be rebooted or deleted.
+"""Decide whether a stuck machine may be rebooted or deleted. Start at `decide_remediation` in `advice`.
 
-The package holds the general rules (IDs `R-...`), the etcd quorum rules (IDs `Q-...`), and the safety invariants that
-are checked just before the action.
+`ladder` chooses the action, which `objections` (IDs `R-...`) and `quorum` (IDs `Q-...`) can forbid. `invariants` checks
+it again just before it is sent, and shares no logic with them. `proof` decides whether it has worked, and `silence` how
+long a machine has been unreachable.
 """

@@ -5,11 +5,17 @@ from dataclasses import dataclass
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, is_same_host
 from guards.core.gate import commands
-from guards.core.lease_state import MAX_REFUSED_REBOOTS, Action, ActionState, LeaseState
+from guards.core.lease_state import (
+    MAX_REFUSED_REBOOTS,
+    Action,
+    ActionState,
+    LeaseState,
+    find_refused_reboots,
+    find_remediation,
+)
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.quorum import is_etcd_member
-from guards.core.remediation_log import find_refused_reboots, find_remediation
 from guards.core.verdict import Finding
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration

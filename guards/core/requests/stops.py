@@ -5,8 +5,8 @@ nothing back: only a stopped pool with work is announced, and only a stopped con
 the workers waiting.
 """
 
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
 from guards.core.observations import Stop
 from guards.core.poll import Poll

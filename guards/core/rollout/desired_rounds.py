@@ -21,16 +21,13 @@ The argument `step_scope` says which step is supervising: that of the control pl
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.after_hooks import are_after_hooks_due
-from guards.core.gate.conditions.completion import awaits_control_plane
-from guards.core.gate.conditions.hooks import find_open_round
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.replacement_limit import machines_with_data
-from guards.core.gate.conditions.soak import replacement_soak_waits
+from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of
-from guards.core.gate.plan import is_in_step, plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, is_in_step, plan
+from guards.core.gate.replacements.hooks import are_after_hooks_due, find_open_round
+from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
+from guards.core.gate.replacements.soak import replacement_soak_waits
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls

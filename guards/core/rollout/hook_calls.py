@@ -8,11 +8,10 @@ import json
 from collections.abc import Collection, Sequence
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.before_hooks import find_missing_hooks
-from guards.core.gate.conditions.hook_inputs import build_departure
-from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.replacements.departures import build_departure
+from guards.core.gate.replacements.hooks import find_missing_hooks, find_successor
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll
 from guards.core.replacements import Departure, Replacement
 from guards.shared.hooks import (

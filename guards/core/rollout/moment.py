@@ -10,11 +10,10 @@ for outages of the workload API (docs/rules.md).
 
 from dataclasses import replace
 
+from guards.core.checkpoint import with_history
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.findings import prepend_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of, usable_permits
-from guards.core.inheritance import with_history
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.preflight import preflight
@@ -27,7 +26,7 @@ from guards.core.rollout.rules.requirements import check_pools_exist
 from guards.core.rollout.rules.step_end import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.verdict import Decision, Finding, Result
+from guards.core.verdict import Decision, Finding, Result, prepend_remedies
 from guards.core.wording import join_machine_names, join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope

@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.successor_progress import SUCCESSOR_POLL_INTERVAL
+from guards.core.gate.machines.tracking import SUCCESSOR_POLL_INTERVAL
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.gate.transitions import time_until_next_deadline
 from guards.core.poll import Poll, timestamp_age
 from guards.core.rollout.rules.budget import SUSTAINED_VIOLATIONS

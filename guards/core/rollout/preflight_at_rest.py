@@ -8,11 +8,10 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.completion import has_data_safeguards
 from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats
-from guards.core.in_place_updates import is_settling_after_update
+from guards.core.gate.replacements.records import has_data_safeguards
 from guards.core.lease_state import LeaseState
-from guards.core.poll import Poll, timestamp_age
+from guards.core.poll import Poll, is_settling_after_update, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.rollout.messages.opening import no_workers_note
 from guards.core.rollout.preflight_results import fail, fail_as_unhealthy, succeed

@@ -3,13 +3,12 @@
 from dataclasses import replace
 
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.findings import collect_remedies
 from guards.core.gate import commands
 from guards.core.hosts.advice import last_copy_host_findings
 from guards.core.poll import Poll
 from guards.core.rollout.rules.dead_ends import dead_end_findings
 from guards.core.rollout.rules.pause_commands import pause_commands
-from guards.core.verdict import Decision, Finding, Result
+from guards.core.verdict import Decision, Finding, Result, collect_remedies
 from guards.exits import Exit
 from guards.shared.remedies import inspection_remedy, suggest_rerun
 from guards.shared.resources import MACHINES

@@ -11,13 +11,11 @@ FINISH. If the machine needed its before hooks again instead, round 4 would be a
 
 from dataclasses import replace
 
-from guards.core.gate.conditions.after_hooks import needs_new_hook_round
-from guards.core.gate.conditions.completion import awaits_control_plane
-from guards.core.gate.conditions.hooks import find_hook_run, find_update_marker
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.hooks import find_hook_run, find_update_marker, needs_new_hook_round
+from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.obstacles import is_removable_now
 from guards.core.rounds import Round

@@ -10,10 +10,10 @@ only then for an accident. An ending that it does not recognize counts as a fail
 import re
 from datetime import datetime
 
-from guards.core.last_run import LastRun
+from guards.core.lease_state import LastRun
 from guards.core.request_record import Ending
+from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.verdict import Decision, Result
-from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.argo.approvals import find_requested_approval
 from guards.kube.argo.hook_runs import read_hook_runs

@@ -6,8 +6,7 @@ A round is the group of Argo steps for one machine. Argo runs the rounds in a lo
 
 import json
 
-from guards.core.rounds import RoundsStatus
-from guards.core.workflow_size import MAX_WORKFLOW_BYTES
+from guards.core.rounds import MAX_WORKFLOW_BYTES, RoundsStatus
 from guards.kube.argo.event_output import get_input
 from guards.kube.argo.hook_runs import read_hook_runs, read_round_number
 from guards.kube.argo.node_names import own_template_name

@@ -5,7 +5,6 @@ The provider is remembered between polls to save requests, but it can be upgrade
 
 from dataclasses import dataclass
 
-from guards.core.model import Reference
 from guards.kube.capi import rows
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
@@ -16,6 +15,7 @@ from guards.kube.capi.provider import is_configured_kind
 from guards.kube.errors import Forbidden, NotFound, Unauthenticated
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
+from guards.shared.values import Reference
 
 
 @dataclass

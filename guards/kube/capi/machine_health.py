@@ -7,7 +7,6 @@ Machine's current generation. A stale status does not show whether the machine w
 
 from dataclasses import dataclass, replace
 
-from guards.core.model import Ready
 from guards.kube.capi.conditions import (
     CONDITIONS_PATH,
     LEGACY_CONDITIONS_PATH,
@@ -18,6 +17,7 @@ from guards.kube.capi.conditions import (
 from guards.kube.fields import get_int, get_label, get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CONTROL_PLANE_LABEL
+from guards.shared.values import Ready
 
 UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""

@@ -5,10 +5,10 @@ A condition records only its last transition. If that coincides with the Machine
 
 from datetime import timedelta
 
-from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition, get_condition
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import Object
+from guards.shared.values import Ready
 
 SAME_MOMENT_TOLERANCE = timedelta(seconds=10)
 """Two timestamps that are at most this far apart count as the same moment.

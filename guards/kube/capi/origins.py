@@ -6,7 +6,6 @@ The Talos provider replaces a machine if either differs from what the control pl
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from guards.core.model import Reference
 from guards.kube.access import Kind
 from guards.kube.capi import rows
 from guards.kube.capi.control_planes import registry
@@ -16,6 +15,7 @@ from guards.kube.capi.infrastructure import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache
 from guards.kube.capi.machines import ParsedMachine
 from guards.kube.errors import NotServed
+from guards.shared.values import Reference
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from guards.core.model import Ready
 from guards.kube.capi import causes
 from guards.kube.capi.condition_messages import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
@@ -10,6 +9,7 @@ from guards.kube.capi.machine_health import node_ready_condition
 from guards.kube.fields import get_annotation, get_owner
 from guards.kube.ports import Object
 from guards.shared.naming import DELETE_MACHINE, REMEDIATE_MACHINE, SKIP_REMEDIATION
+from guards.shared.values import Ready
 
 
 def find_remediation_blockers(machine: Object, version: str) -> Iterator[str]:

@@ -3,8 +3,7 @@
 from dataclasses import replace
 from datetime import UTC, timedelta
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import LastRun, LeaseState
 from guards.kube.access import LEASE
 from guards.kube.fields import get_dict, get_int
 from guards.kube.lease.annotations import OUTCOME_KEY, REQUEST_KEY

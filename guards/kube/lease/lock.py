@@ -12,8 +12,7 @@ store state. `confirm_unchanged` rereads the Lease before an action, and `releas
 
 from datetime import datetime, timedelta
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import LastRun, LeaseState
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound

@@ -7,8 +7,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState, RemediationRecord, ReplacementDurations
+from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.request_record import RequestRecord
 from guards.core.run_state import RunState
 from guards.exits import Exit

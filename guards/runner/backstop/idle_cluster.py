@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from guards.core.inheritance import with_history
+from guards.core.checkpoint import with_history
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.requests import waiting_work
+from guards.core.requests import notices
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
@@ -57,7 +57,7 @@ class IdleCluster:
 
         cluster = self.poll.snapshot.cluster
         has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
-        notice = waiting_work.waiting_work_notice(self.poll, record, self.lease_state, has_trigger=has_trigger)
+        notice = notices.waiting_work_notice(self.poll, record, self.lease_state, has_trigger=has_trigger)
         if notice:
             return self.sender.send_if_due(self.poll, record, notice)
         return BackstopReport("has just changed")

@@ -5,12 +5,10 @@ from dataclasses import asdict, replace
 
 import pytest
 
-from guards.core.findings import collect_remedies
 from guards.core.history import Ended
-from guards.core.last_run import MAX_CAUSES_BYTES, LastRun, with_run_result
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import MAX_CAUSES_BYTES, LastRun, LeaseState, with_run_result
 from guards.core.rollout.messages.notifications import result_message
-from guards.core.verdict import Finding, Result
+from guards.core.verdict import Finding, Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.argo.failures import parse_failure_message
 from guards.kube.lease.annotations import OUTCOME_KEY

@@ -6,9 +6,12 @@ from datetime import timedelta
 import pytest
 
 from guards.core.checkpoint import extract_persisted_state
-from guards.core.last_run import LastRun
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
-from guards.core.remediation_log import (
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    LastRun,
+    LeaseState,
+    RemediationRecord,
     find_budgeted_remediations,
     find_refused_reboots,
     prune_remediations,

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.explain.unchecked import WARNING_KEY, unchecked_preconditions
-from guards.core.gate.conditions.data_loss import find_wipe_blockers
+from guards.core.gate.conditions.volumes import find_wipe_blockers
 from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
 from guards.kube.errors import Forbidden

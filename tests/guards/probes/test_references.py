@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.findings import report_gate_state
+from guards.core.explain.gate_summary import report_gate_state
 from guards.core.explain.unchecked import unchecked_preconditions
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.outcomes import PreconditionOutcome, Status

@@ -5,10 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.permit_periods import time_until_revocation
-from guards.core.gate.machines.accounting import is_gate_open, usable_permits
+from guards.core.gate.conditions.windows import time_until_revocation
+from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open, usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
-from guards.core.gate.machines.worst_case import count_worst_case_down
 from guards.core.history import PermitChanged
 from guards.core.verdict import Verdict
 from guards.kube.errors import Unreachable

@@ -6,8 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards import steps
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import LastRun, LeaseState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, Kind

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 
-from guards.core.workflow_size import MAX_ROUNDS_BYTES, bytes_per_machine
+from guards.core.rounds import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.parameters import Parameters
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS

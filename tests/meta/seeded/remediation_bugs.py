@@ -33,7 +33,7 @@ BUGS = (
     ),
     Bug(
         "s-no-act-restarts-the-clock",
-        "guards/core/remediation/stuck.py",
+        "guards/core/remediation/advice.py",
         "ready_changed_at, *remediated_at)",
         "ready_changed_at)",
         "tests/guards/core/remediation/test_rungs.py::test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation",

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.concurrency import estimate_total_time
+from guards.core.gate.conditions.replacement_times import estimate_total_time
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
-from guards.core.workflow_size import bytes_per_machine
+from guards.core.rounds import bytes_per_machine
 from guards.shared.storage import encode_storage
 from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
 from tests.support.gate.polls import OLD, make_poll

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions import passed
 from guards.core.gate.conditions import workloads as workload_rules
+from guards.core.gate.replacements import baselines as passed
 from guards.simulator import faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from guards.core.last_run import LastRun
+from guards.core.lease_state import LastRun
 from guards.core.observations import machine_spec
 from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, fingerprint_specs
 from guards.core.rollout.advance import build_poll

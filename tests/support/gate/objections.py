@@ -4,9 +4,8 @@ from guards.core.evidence import TalosAnswers
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep
-from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.objections import RemediationCase, find_action_objections
 
 RULES = ("R-data", "R-successor")
 

@@ -8,16 +8,14 @@ from datetime import datetime
 from functools import cache
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, TalosAnswer, TalosAnswers
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
+from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_remediation
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder, decide_remediation
-from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
 from guards.core.remediation.ladder import EscalationStep
-from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.objections import RemediationCase, find_action_objections
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.remediation_log import with_remediation
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding

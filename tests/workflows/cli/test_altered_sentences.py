@@ -17,9 +17,8 @@ import click
 import pytest
 from typer.main import get_command
 
-from guards.core.findings import collect_remedies
 from guards.core.outcomes import PreconditionOutcome
-from guards.core.verdict import Finding, Result, Verdict, Wait
+from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
 from guards.shared import sentences
 from guards.shared.remedies import Remedy, Step
 from guards.simulator import faults

@@ -11,8 +11,7 @@ from click.testing import Result
 from jsonschema import Draft202012Validator
 from typer.testing import CliRunner
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState, ReplacementDurations
+from guards.core.lease_state import LastRun, LeaseState, ReplacementDurations
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.lease.encoding import encode_lease_state
 from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS

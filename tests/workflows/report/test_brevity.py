@@ -10,7 +10,7 @@ from datetime import timedelta
 import pytest
 from typer.testing import CliRunner
 
-from guards.core.findings import collect_remedies
+from guards.core.verdict import collect_remedies
 from guards.kube.argo.event_output import get_output
 from guards.runner.run_result import report_nodes
 from guards.shared.log_tail import flatten_hook_message, tail_hook_log

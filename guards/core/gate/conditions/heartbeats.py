@@ -11,14 +11,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_routine_wait
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_routine_wait
 from guards.core.heartbeats import Heartbeats, HeartbeatStatus
-from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_ready
+from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated

@@ -12,10 +12,13 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_broken, ready_condition_age
-from guards.core.gate.machines.last_copies import last_copy_names
-from guards.core.gate.machines.recovery import RECOVERY_PERIOD, has_recovered, remaining_recovery_time
-from guards.core.gate.machines.removals import Removal, removal_candidates
-from guards.core.gate.machines.retried import is_named_retry
+from guards.core.gate.machines.last_copies import (
+    RECOVERY_PERIOD,
+    has_recovered,
+    last_copy_names,
+    remaining_recovery_time,
+)
+from guards.core.gate.machines.removals import Removal, is_named_retry, removal_candidates
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding, Wait

@@ -12,10 +12,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.marking import marking_remedy
+from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.removals import Loss, Removal, removal_candidates
-from guards.core.gate.machines.retried import is_named_retry
+from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll, is_available

@@ -14,26 +14,32 @@ exceptions:
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.check_skips import reasons_not_to_skip
-from guards.core.gate.conditions.checks import checks_for_pools, find_check_wait, is_failing_check
-from guards.core.gate.conditions.disturbances import last_disturbance_time
-from guards.core.gate.conditions.records import (
-    open_replacements,
-    other_replacements,
-    retried_records,
-)
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
-from guards.core.gate.machines.removals import Loss, Removal
-from guards.core.gate.machines.retried import is_named_retry
-from guards.core.gate.machines.roster import pool_key_of
-from guards.core.model import Machine, Pool
-from guards.core.poll import Poll
+from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.removals import Loss, Removal, is_named_retry
+from guards.core.gate.machines.roster import is_in_service, pool_key_of
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.replacements.records import open_replacements, other_replacements, retried_records
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_recently_created
+from guards.core.replacements import Replacement
+from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated
+from guards.core.wording import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
 from guards.shared.remedies import Remedy
+
+SILENT_FAULT_DELAY = timedelta(seconds=90)
+"""How long Kubernetes may take to mark a Node as not Ready if its kubelet stops responding.
+
+During this time, a health check may already fail while the Node still looks Ready.
+"""
+REPORTED_FAULT_DELAY = timedelta(seconds=15)
+"""How long Kubernetes may take to mark a Node as not Ready if its kubelet reports the fault itself."""
 
 
 def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -86,7 +92,7 @@ def check_waits_for_machines(
     started_records = [
         record for record in open_replacements(poll) if record.removal_started_at and not record.awaits_only_workloads
     ]
-    disturbed_at = last_disturbance_time(poll, pool, started_records)
+    disturbed_at = _last_disturbance_time(poll, pool, started_records)
     removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
     pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started_records]
     for check in checks_for_pools(poll, pool_keys):
@@ -127,3 +133,103 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"
     return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
+
+
+def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
+    """Yield the reasons why this failing health check cannot be skipped in order to replace a broken machine.
+
+    A broken machine often makes a check fail until it is replaced. `skipForRepair` allows the replacement if that
+    machine is the only explanation: the check passed until the machine failed, and nothing else is missing.
+
+    Suppose that Ceph passes until w-1 dies at 10:00, and fails from then on. Replacing w-1 is the cure, so the check
+    may be skipped. If Ceph has been failing since 09:00, something else is wrong, and wiping w-1 could lose data.
+    """
+    if not check.skip_for_repair:
+        yield "the check does not set skipForRepair"
+
+    passed_until = _last_pass_at_failure(poll, check, broken)
+    stable_for = timedelta(seconds=check.stable_seconds)
+    if passed_until is None:
+        yield f"this run did not see the check passing at the time when {broken.name} failed"
+    elif any(passed_until < gone_at + stable_for for gone_at in _predecessor_wipe_times(poll, broken)):
+        yield f"the check did not pass for stableFor after the wipe or update that led to {broken.name}"
+    yield from describe_other_outages(poll, broken)
+
+
+def _last_pass_at_failure(poll: Poll, check: Check, broken: Machine) -> datetime | None:
+    """Return when the check last passed, or None unless it was passing when the machine failed."""
+    period = poll.run_state.check_passing_periods.get(check.key)
+    failed_at = broken.node_ready_since
+    if period is None or failed_at is None:
+        return None
+    first_pass, last_pass = period
+    detection_delay = SILENT_FAULT_DELAY if broken.node_ready_status is Ready.UNKNOWN else REPORTED_FAULT_DELAY
+    if first_pass <= failed_at <= last_pass + detection_delay:
+        return last_pass
+    return None
+
+
+def _predecessor_wipe_times(poll: Poll, successor: Machine) -> Iterator[datetime]:
+    """Yield when the machine that `successor` replaces was gone. A check may be slow to notice that."""
+    for record in tracked_records(poll).replacements:
+        if record.successor_name == successor.name and record.gone_at:
+            yield record.gone_at
+
+
+def describe_other_outages(poll: Poll, excluded: Machine) -> Iterator[str]:
+    """Describe the unavailable machines other than `excluded`, and each pool that lacks a machine."""
+    down = []
+    for machine in poll.snapshot.machines:
+        if machine is excluded or never_had_a_node(machine):
+            continue
+        if not is_in_service(machine, poll):
+            down.append(machine)
+    if down:
+        yield f"{names_with_verb(down)} not available"
+
+    for pool in poll.snapshot.pools:
+        joined = [machine for machine in poll.snapshot.machines_in_pool(pool) if not never_had_a_node(machine)]
+        if len(joined) < pool.replicas:
+            yield f"{pool} lacks a machine"
+
+
+def record_check_passes(poll: Poll) -> RunState:
+    """Record the latest period in which each check with `skipForRepair` passed without interruption."""
+    clock_offset = poll.snapshot.server_clock_offset
+    periods = dict(poll.run_state.check_passing_periods)
+    for check, reading in poll.snapshot.check_readings.items():
+        if check.skip_for_repair and reading.last_passing_period:
+            first_pass, last_pass = reading.last_passing_period
+            periods[check.key] = (first_pass + clock_offset, last_pass + clock_offset)
+    return replace(poll.run_state, check_passing_periods=periods)
+
+
+def _last_disturbance_time(poll: Poll, pool: Pool, started_replacements: list[Replacement]) -> datetime | None:
+    """Return the last time that a machine joined, failed or recovered, or that an open replacement advanced.
+
+    Health checks must pass for `stableFor` after that time, because they may be slow to notice the change.
+    """
+    times = []
+    for record in started_replacements:
+        latest_stage_at = record.available_at or record.gone_at or record.removal_started_at
+        times.append(latest_stage_at)
+    for machine in poll.snapshot.machines:
+        if machine.node_name and not _is_scale_up(poll, machine):
+            times.append(machine.ready_since)
+
+    # In the pool itself, even a machine from a scale-up counts.
+    times += [machine.ready_since for machine in poll.snapshot.machines_in_pool(pool) if machine.node_name]
+    return max(filter(None, times), default=None)
+
+
+def _is_scale_up(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine was recently added, during this run, to a pool that is not being rolled out.
+
+    A machine that becomes Ready normally restarts the `stableFor` period of every pool's health checks. A machine from
+    a scale-up does not restart it for other pools, because an autoscaler could then delay their rollout forever.
+    """
+    run_start_on_server = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    if machine.created_at < run_start_on_server or not is_recently_created(machine, poll):
+        return False
+    rolling_pools = [pool for pool in poll.run_state.pinned_pools.values() if not pool.is_idle]
+    return not any(pool.scope == machine.scope and pool.name == machine.pool for pool in rolling_pools)

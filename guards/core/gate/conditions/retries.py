@@ -6,13 +6,11 @@ other machine must be available, and no other removal may be under way.
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.gate.conditions.check_skips import describe_other_outages
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.records import retried_records
-from guards.core.gate.machines.accounting import find_other_member_permit
-from guards.core.gate.machines.removals import Removal
-from guards.core.gate.machines.retried import is_named_retry
-from guards.core.gate.machines.worst_case import count_worst_case_down
+from guards.core.gate.conditions.removal_checks import describe_other_outages
+from guards.core.gate.machines.accounting import count_worst_case_down, find_other_member_permit
+from guards.core.gate.machines.removals import Removal, is_named_retry
+from guards.core.gate.replacements.records import retried_records
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding

@@ -12,7 +12,7 @@ worker, revert the upgrade, let Cluster API create workers during the upgrade, o
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.overrides import last_copy_warning
+from guards.core.gate.conditions.remedies import last_copy_warning
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss

@@ -1,22 +1,25 @@
 """Delay a removal that would destroy the data of a volume.
 
 Replacing a machine wipes its host. Probes report the volumes that would not survive. Other preconditions stop the whole
-rollout, but these delay only a removal that could take the machine with the volume.
+rollout, but these delay only a removal that could take the machine with the volume. A machine that has never been Ready
+holds no data, so none of them concerns it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_loss import exclude_in_place_updates, find_wipe_blockers
-from guards.core.gate.conditions.marking import marking_remedy
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.removals import Removal, removal_candidates
-from guards.core.model import Pool
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
+from guards.core.gate.machines.tracking import never_ready_successors
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, waiver_instructions
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions
 from guards.shared.remedies import (
     Purpose,
     Remedy,
@@ -26,6 +29,7 @@ from guards.shared.remedies import (
     new_run_remedy,
     safe_remedy,
 )
+from guards.shared.rules import RuleId
 
 MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
@@ -37,7 +41,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     A failed precondition pages the operator at once, and so does a missing kubeconfig. The exception is a storage
     precondition that fails while another replacement is open, because the storage may still be rebuilding its copies.
     """
-    at_risk = exclude_in_place_updates(poll, pool, removal_candidates(poll, pool, removal))
+    at_risk = _exclude_in_place_updates(poll, pool, removal_candidates(poll, pool, removal))
     outcomes = find_wipe_blockers(poll, pool, at_risk)
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
     is_rebuilding = any(record.removal_started_at for record in records)
@@ -83,3 +87,79 @@ def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:
         )
     waive = Step(waiver_instructions(outcome.rule, outcome.object_name))
     return new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.DATA)
+
+
+def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
+    """Return the outcomes that forbid wiping these machines."""
+    waivers = poll.parameters.waive
+    unmet = (outcome for outcome in data_loss_outcomes(poll, pool, machines) if outcome.status is not Status.SKIPPED)
+    return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.object_name)]
+
+
+def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
+    """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
+    names_with_data = _names_with_data(poll, machines)
+    if not names_with_data:
+        return []
+
+    outcomes: list[PreconditionOutcome] = []
+    for probe, rules in PER_MACHINE_PROBES.items():
+        probe_outcomes = poll.snapshot.probe_results.outcomes_by_probe.get(probe)
+        if probe_outcomes is not None:
+            outcomes += _outcomes_about(pool, names_with_data, probe_outcomes)
+        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.is_read_only:
+            # An enabled probe without a result counts as unknown, except in a read-only CLI command.
+            outcomes.append(_not_evaluated(pool, rule=rules[0]))
+    return outcomes
+
+
+def _not_evaluated(pool: Pool, rule: RuleId) -> PreconditionOutcome:
+    text = f"{rule} has not been evaluated"
+    return PreconditionOutcome(rule, Status.UNKNOWN, pool_reference=pool.reference, object_name=pool.name, message=text)
+
+
+def _names_with_data(poll: Poll, machines: Collection[Machine]) -> set[str]:
+    never_ready_names = never_ready_successors(poll)
+    names_with_data = set()
+    for machine in machines:
+        if not machine.node_name or machine.name in never_ready_names:
+            continue
+        if classify_loss(poll, machine) is not Loss.NOTHING:
+            names_with_data.add(machine.name)
+    return names_with_data
+
+
+def _outcomes_about(
+    pool: Pool, names_with_data: set[str], probe_outcomes: Iterable[PreconditionOutcome]
+) -> list[PreconditionOutcome]:
+    outcomes = []
+    in_pool = [outcome for outcome in probe_outcomes if outcome.pool_reference == pool.reference]
+    for outcome in in_pool:
+        affects_whole_pool = not outcome.machine_name
+        if affects_whole_pool or outcome.machine_name in names_with_data:
+            outcomes.append(outcome)
+    return outcomes
+
+
+def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
+    """Return the pool's machines that this rollout or a scale-down that needs a permit may wipe."""
+    next_uids: set[str] = set()
+    for removal in predict_removals(poll, pool):
+        next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    to_replace = [machine for machine in machines if machine.outdated_reasons or machine.uid in next_uids]
+    return _exclude_in_place_updates(poll, pool, to_replace)
+
+
+def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
+    """Leave out the workers that are certain to be updated in place, and so keep their disks.
+
+    Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
+    chooses between update and replacement only once it has the permit.
+    """
+    if len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) > pool.replicas:
+        return machines
+    # For an in-place update, an old MachineSet hands its Machines to the current one instead of deleting them.
+    old_sets = [machine_set for machine_set in pool.machine_sets if machine_set.is_outdated]
+    in_place_sets = {machine_set.uid for machine_set in old_sets if machine_set.updates_in_place}
+    return [machine for machine in machines if machine.machine_set_uid not in in_place_sets]

@@ -12,24 +12,25 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.baselines import find_baseline, find_original_baseline
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
-from guards.core.gate.conditions.comparisons import (
+from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
+from guards.core.gate.machines.health import is_reverted, ready_condition_age
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss, is_named_retry, removal_candidates
+from guards.core.gate.replacements.baselines import (
     comparison_waits,
     connect_cluster_remedy,
+    find_baseline,
+    find_original_baseline,
     latest_reading,
     latest_regressions,
     needs_workload_comparison,
     revert_commit_remedy,
+    second_look_waits,
     skip_workloads_remedy,
+    watched_records,
 )
-from guards.core.gate.conditions.hooks import find_successor
-from guards.core.gate.conditions.passed import second_look_waits, watched_records
-from guards.core.gate.conditions.records import open_replacements, pool_reference
-from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
-from guards.core.gate.machines.health import is_reverted, ready_condition_age
-from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
-from guards.core.gate.machines.retried import is_named_retry
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_failing_check, is_routine_wait
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.gate.replacements.records import open_replacements, pool_reference
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement

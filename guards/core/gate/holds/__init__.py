@@ -9,8 +9,8 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
+from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.removal_preconditions import precondition_holds
 from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.conditions.successors import successor_holds

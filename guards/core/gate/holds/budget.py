@@ -15,19 +15,17 @@ A machine is *stable* once it has been available for long enough to be relied on
 from collections.abc import Collection, Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.marking import marking_remedy
 from guards.core.gate.conditions.priority import queued_repairs
+from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.accounting import is_gate_open
+from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
 from guards.core.gate.machines.health import is_down, is_stable
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
-from guards.core.gate.machines.worst_case import count_stable_machines, count_worst_case_down
-from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_available, is_ready, max_unavailable_in
+from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope

@@ -9,18 +9,16 @@ does not help, because the work belongs to another run.
 from collections.abc import Iterator
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
-from guards.core.gate.conditions.replacement_limit import machines_with_data
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import PermitRequest
-from guards.core.gate.machines.accounting import is_gate_open
+from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.roster import is_departing
-from guards.core.gate.machines.worst_case import count_worst_case_down
-from guards.core.in_place_updates import is_in_update
 from guards.core.model import Pool
-from guards.core.poll import Poll, is_ready
+from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope

@@ -5,8 +5,7 @@ from collections.abc import Iterator
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import find_other_member_permit
 from guards.core.gate.machines.health import is_stable
-from guards.core.in_place_updates import is_in_update
-from guards.core.poll import is_ready
+from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope

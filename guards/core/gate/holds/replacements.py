@@ -13,15 +13,13 @@ Each open replacement has a *record* in the RolloutPermit. A removal is *ahead* 
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.completion import has_data_safeguards
-from guards.core.gate.conditions.overrides import overrides_unless_last_copy
-from guards.core.gate.conditions.records import open_replacements, other_replacements
-from guards.core.gate.conditions.replacement_limit import (
+from guards.core.gate.conditions.data_safety import (
     find_blocking_replacements,
     find_competing_replacements,
     machines_with_data,
     max_open_replacements,
 )
+from guards.core.gate.conditions.remedies import overrides_unless_last_copy
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open
@@ -29,6 +27,7 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.machines.roster import find_record_pool, pool_key_of
+from guards.core.gate.replacements.records import has_data_safeguards, open_replacements, other_replacements
 from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated

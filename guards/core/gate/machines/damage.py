@@ -5,10 +5,10 @@ For example, w-1 and w-2 are down when the run begins, so it may replace them. I
 The run state stores the damage as `repair_target_uids`, which is None until a repair run has polled once.
 """
 
+from guards.core.gate.machines.accounting import find_excess_machines
 from guards.core.gate.machines.order import sort_by_deletion_order
 from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.machines.roster import is_departing, is_in_service
-from guards.core.gate.machines.worst_case import find_excess_machines
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, find_unavailable_machines, is_available
 from guards.parameters import Scope

@@ -7,9 +7,18 @@ minute. A machine that is down is "broken" if its Node has failed for longer tha
 
 from datetime import datetime, timedelta
 
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME, is_settling_after_update, update_end_time
 from guards.core.model import Machine, Pool, Ready
-from guards.core.poll import Poll, is_available, is_past_min_ready, is_ready, is_state_unknown, timestamp_age
+from guards.core.poll import (
+    UPDATE_SETTLE_TIME,
+    Poll,
+    is_available,
+    is_past_min_ready,
+    is_ready,
+    is_settling_after_update,
+    is_state_unknown,
+    timestamp_age,
+    update_end_time,
+)
 from guards.parameters import Scope
 
 STABLE_AFTER = timedelta(seconds=5)

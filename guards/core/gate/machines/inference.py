@@ -22,9 +22,8 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, never_had_a_node, spec_applied_at
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.roster import PoolMachines, is_departing, is_in_service, update_marker
-from guards.core.in_place_updates import is_in_update
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll
+from guards.core.poll import Poll, is_in_update
 from guards.core.replacements import Cause, Replacement
 
 

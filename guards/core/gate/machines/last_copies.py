@@ -7,24 +7,34 @@ Replicated storage survives the loss of one machine. But some data may exist onl
 3. It was down during such a rebuild, and returned just before this run began.
 
 Until such a machine recovers, a run removes it only if an operator names it with `--machine`.
+
+Becoming Ready does not end this protection at once, because a failing host can come back briefly. The machine must stay
+available for `RECOVERY_PERIOD`.
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 from guards.core.gate.machines.damage import (
     damaged_uids,
     recorded_last_copies,
     remaining_damaged_uids,
 )
-from guards.core.gate.machines.data_holders import down_machines_with_data
-from guards.core.gate.machines.emptiness import never_ready_workers
+from guards.core.gate.machines.emptiness import empty_workers_for_repair, never_ready_workers
+from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.recovery import has_recovered, is_recovery_confirmed
+from guards.core.gate.machines.removals import holds_no_data
+from guards.core.gate.machines.roster import is_in_service
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.model import Machine
-from guards.core.poll import Poll, is_available, is_ready, is_state_unknown
+from guards.core.heartbeats import Heartbeats, HeartbeatStatus
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll, find_unavailable_machines, is_available, is_ready, is_state_unknown, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
+from guards.shared.storage import Disks, parse_storage
+
+RECOVERY_PERIOD = timedelta(minutes=5)
+"""How long a machine that may hold a last copy must stay available to count as recovered."""
 
 
 def last_copy_names(poll: Poll) -> frozenset[str]:
@@ -114,3 +124,110 @@ def _absent_last_copies(poll: Poll) -> frozenset[str]:
     names = [machine.name for machine in poll.snapshot.machines]
     uids = [machine.uid for machine in poll.snapshot.machines]
     return poll.run_state.last_copy_names.difference(names, uids, poll.parameters.repair_machines)
+
+
+def down_machines_with_data(poll: Poll) -> list[Machine]:
+    """Return the unavailable machines that may hold data, including those that are being deleted."""
+    down = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_in_service(machine, poll)]
+    return [machine for machine in down if not holds_no_data(poll, machine) or may_hold_data_reason(poll, machine)]
+
+
+def may_hold_data_reason(poll: Poll, machine: Machine) -> str:
+    """Return why a worker that has never been Ready may hold data after all, or "" if it cannot.
+
+    A worker that has never been Ready normally holds none. There are two exceptions: its host has kept the data disks
+    of an earlier machine, or runs a Node that Cluster API does not know about.
+    """
+    if hosts_keep_disks(poll) and _pool_has_surplus(poll, machine):
+        return f"scaling {machine.name} away gives up the data disks that its host has kept"
+
+    # A host can run a Node that Cluster API has not linked to its Machine, so that the Machine only looks empty. The
+    # kubelet still renews its Node Lease (a heartbeat), so look for a Lease whose Node belongs to no Machine.
+    heartbeats = poll.snapshot.heartbeats
+    has_host_without_node = machine.has_host and not machine.node_name
+    if heartbeats and has_host_without_node and machine.name in empty_workers_for_repair(poll):
+        if heartbeats.error:
+            return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
+        claimed = {other.node_name for other in poll.snapshot.machines}
+        unclaimed = _nodes_possibly_on_host(poll, machine, heartbeats) - claimed
+        if unclaimed:
+            return f"Node {min(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
+    return ""
+
+
+def hosts_keep_disks(poll: Poll) -> bool:
+    """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
+    return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
+
+
+def _pool_has_surplus(poll: Poll, machine: Machine) -> bool:
+    for pool in poll.snapshot.pools:
+        machines = poll.snapshot.machines_in_pool(pool)
+        if machine in machines and len(exclude_deleting(machines)) > pool.replicas:
+            return True
+    return False
+
+
+def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats) -> set[str]:
+    """Return the names of the Nodes that could be running on the host of a Machine that has no Node.
+
+    A Node is ruled out only if this run saw its last heartbeat before the Machine was created.
+    """
+    if machine.uid in damaged_uids(poll):  # it is older than the run
+        return set(heartbeats.beats)
+    clock_jumped_at = poll.run_state.last_clock_jump_at
+    if clock_jumped_at is not None and clock_jumped_at > poll.run_state.started_at:
+        return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
+    created = machine.created_at - poll.snapshot.server_clock_offset
+    return {node for node, beat in heartbeats.beats.items() if beat.seen_at >= created}
+
+
+def is_recovery_confirmed(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine can be dropped from the record of last copies.
+
+    A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat.
+    """
+    if not has_recovered(poll, machine):
+        return False
+
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats is None:
+        # A run that has lost its connection cannot confirm the recovery.
+        return not poll.run_state.was_cluster_connected
+    if heartbeats.error or heartbeats.is_outdated(poll.now):
+        return False
+    return heartbeats.status_of(machine.node_name) is HeartbeatStatus.FRESH
+
+
+def has_recovered(poll: Poll, machine: Machine) -> bool:
+    """Return whether Cluster API has reported the machine as available for long enough."""
+    return is_in_service(machine, poll) and not remaining_recovery_time(poll, machine)
+
+
+def remaining_recovery_time(poll: Poll, machine: Machine) -> timedelta:
+    """Return how much longer the machine must stay available.
+
+    The result is zero for a machine created during this run, which was unavailable only because it was booting.
+    """
+    machine_age = poll.snapshot.server_time - machine.created_at
+    run_age = poll.now - poll.run_state.started_at
+    if machine_age < run_age:
+        return timedelta(0)
+    return max(RECOVERY_PERIOD - _observed_stable_time(poll, machine), timedelta(0))
+
+
+def _observed_stable_time(poll: Poll, machine: Machine) -> timedelta:
+    """Return for how long Cluster API has observed the machine without a change of its conditions.
+
+    Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value.
+    """
+    cluster = poll.snapshot.cluster
+    is_paused = cluster.paused or machine.paused or machine.has_paused_condition
+    if is_paused or cluster.remote_connection_status is Ready.FALSE:
+        return timedelta(0)
+
+    ages = [ready_condition_age(machine, poll)]
+    for changed_at in (cluster.remote_connection_since, machine.conditions_changed_at):
+        if changed_at:
+            ages.append(timestamp_age(changed_at, poll))
+    return min(ages)

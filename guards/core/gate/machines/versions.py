@@ -1,17 +1,43 @@
-"""The version checks that Cluster API runs before it creates a worker, but not before it deletes one.
+"""The version rules that can keep a new machine from being created, or from joining.
 
-Without a spare machine, a worker is deleted first, and its pool then stays one machine short until these checks pass.
-Source: internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
+Cluster API checks versions before it creates a worker, but not before it deletes one. Without a spare machine, a worker
+is deleted first, and its pool then stays one machine short until these checks pass. Source:
+internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
+
+`version_outcomes` adds the version changes that Kubernetes supports for a control plane and its kubelets, and
+`revert_limit` those that etcd supports.
 """
 
 import re
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
 
-from guards.core.model import Pool, Snapshot
+from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.model import Machine, Pool, Snapshot
+from guards.core.outcomes import PreconditionOutcome, Status
+from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.naming import STABLE_CONTROL_PLANE
+from guards.shared.remedies import safe_remedy
+from guards.shared.rules import RuleId
 
-MAX_KUBELET_SKEW = 3
+_MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
+
+_MINORS_PER_MAJOR = 1000
+"""The factor that combines a major and a minor version in one number: v1.35 becomes 1035."""
+
+_ETCD_BY_TALOS: dict[tuple[int, ...], tuple[int, int]] = {
+    **{(1, minor): (3, 5) for minor in range(2, 11)},
+    (1, 11): (3, 6),
+    (1, 12): (3, 6),
+    (1, 13): (3, 6),
+    (1, 14): (3, 7),
+}
+"""The minor version of etcd that each Talos runs, unless its configuration pins an image.
+
+Source: DefaultEtcdVersion in talos/pkg/machinery/constants.
+"""
 
 
 def parse_version_numbers(version: str) -> list[int]:
@@ -80,8 +106,8 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
         return f"version is {workers.version}, must not be newer than {version} of {control_plane}"
 
     is_same_major = worker_minor[0] == server_minor[0]
-    if is_same_major and server_minor[1] - worker_minor[1] > MAX_KUBELET_SKEW:
-        limit = f"must be at most {MAX_KUBELET_SKEW} minor versions behind"
+    if is_same_major and server_minor[1] - worker_minor[1] > _MAX_KUBELET_SKEW:
+        limit = f"must be at most {_MAX_KUBELET_SKEW} minor versions behind"
         return f"version is {workers.version}, {limit} {version} of {control_plane}"
     return None
 
@@ -89,3 +115,160 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
 def _skips_check(workers: Pool, check: str) -> bool:
     """Return whether the MachineDeployment tells Cluster API to skip this preflight check."""
     return check in workers.skipped_preflight_checks or "All" in workers.skipped_preflight_checks
+
+
+class VersionViolation(NamedTuple):
+    """A version change that Kubernetes does not support."""
+
+    rule: RuleId
+    cause: str
+    fix_message: str
+
+
+def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[PreconditionOutcome]:
+    """Yield a failed precondition for each version rule that forbids rolling the pool out to its target version."""
+    find_violations = _control_plane_violations if pool.scope is Scope.CONTROL_PLANE else _worker_violations
+    for rule, cause, fix in find_violations(snapshot, pool):
+        remedy = safe_remedy(fix)
+        yield PreconditionOutcome(
+            rule, Status.FAILED, pool_reference=pool.reference, object_name=pool.name, message=cause, remedies=(remedy,)
+        )
+
+
+def minor_ordinal(version: str) -> int | None:
+    """Return a number that grows by one with each minor version; None if the text is no version."""
+    parts = parse_version_numbers(version)
+    if len(parts) <= 1:
+        return None
+    major, minor = parts[:2]
+    return major * _MINORS_PER_MAJOR + minor
+
+
+def _format_minor(ordinal: int) -> str:
+    major_part, minor_part = divmod(ordinal, _MINORS_PER_MAJOR)
+    return f"v{major_part}.{minor_part}"
+
+
+def check_version_change(running: Collection[str], target_version: str) -> VersionViolation | None:
+    """Return the rule, the cause and the fix if the control plane cannot change to `target_version`.
+
+    `running` holds the versions that its machines run now. Going back to the oldest minor version among them is always
+    allowed.
+    """
+    valid = [version for version in running if minor_ordinal(version) is not None]
+    oldest = min(valid, key=parse_version_numbers, default="")
+    oldest_minor = minor_ordinal(oldest)
+    target_minor = minor_ordinal(target_version)
+    if oldest_minor is None or target_minor is None:
+        return None
+    change = f"{oldest} → {target_version}"
+    if target_minor > oldest_minor + 1:
+        cause = f"{change} skips a Kubernetes minor version, and API servers may differ by one at most"
+        fix = f"set the version to {_format_minor(oldest_minor + 1)} in git, and complete that rollout first"
+        return VersionViolation("minor-skip", cause, fix)
+    if target_minor < oldest_minor:
+        cause = f"{change} is a downgrade across a Kubernetes minor version"
+        cause += ", which etcd and the API server do not support"
+        return VersionViolation("downgrade", cause, f"set the version back to {_format_minor(oldest_minor)} in git")
+    return None
+
+
+def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
+    """Yield a violation for an unsupported version step, and for workers that would fall too far behind."""
+    target_minor = minor_ordinal(pool.version)
+    if target_minor is None:
+        return
+    running_versions = [machine.version for machine in snapshot.machines_in_pool(pool) if machine.node_name]
+    workers = [worker for worker in exclude_deleting(snapshot.machines_in_scope(Scope.WORKERS)) if worker.node_name]
+
+    violation = check_version_change(running_versions, pool.version)
+    if violation and not _is_late_revert(pool, target_minor, running_versions, workers):
+        yield violation
+
+    is_upgrade = any(_is_older(version, target_minor) for version in running_versions)
+    too_old = [worker for worker in workers if _is_older(worker.version, target_minor - _MAX_KUBELET_SKEW)]
+    if is_upgrade and too_old:
+        yield _kubelet_skew_violation(too_old, pool.version)
+
+
+def _is_late_revert(pool: Pool, target_minor: int, running: list[str], workers: list[Machine]) -> bool:
+    """Return whether an upgrade is reverted while the last old machine is gone and its successor has not joined.
+
+    All running machines then have the newer version, so only the workers show that this is no downgrade.
+    """
+    lacks_a_member = len(running) < pool.replicas
+    came_from_target = not workers or any(minor_ordinal(worker.version) == target_minor for worker in workers)
+    all_run_next_minor = {minor_ordinal(version) for version in running} == {target_minor + 1}
+    return lacks_a_member and came_from_target and all_run_next_minor
+
+
+def _kubelet_skew_violation(workers: list[Machine], target_version: str) -> VersionViolation:
+    example = workers[0]
+    owner = f"MachineDeployment {example.pool}" if example.pool else "without a pool"
+    cause = (
+        f"the kubelet of {join_machine_names(workers)} ({example.version}, {owner}) "
+        f"would be more than {_MAX_KUBELET_SKEW} minor versions behind {target_version}"
+    )
+    fix = "revert the control plane's version in git, and upgrade the workers first"
+    return VersionViolation("kubelet-skew", cause, fix)
+
+
+def _is_older(version: str, than_minor: int) -> bool:
+    """Return whether the version precedes the one whose `minor_ordinal` is `than_minor`. False if it is invalid."""
+    ordinal = minor_ordinal(version)
+    if not ordinal:
+        return False
+    return ordinal < than_minor
+
+
+def _worker_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
+    """Yield a violation if the workers' version differs too much from the control plane's."""
+    if awaits_topology_version(snapshot, pool):
+        return
+    for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        if skew := find_blocking_skew(pool, control_plane):
+            cause = f"{skew}, or Cluster API creates no replacement"
+            yield VersionViolation("version-skew", cause, f"correct the version of {pool} in git")
+
+
+def default_etcd_version(talos: tuple[int, ...]) -> tuple[int, int] | None:
+    """Return the etcd of a minor version of Talos, or None if the table lacks that version."""
+    return _ETCD_BY_TALOS.get(talos)
+
+
+def members_at_next_join(snapshot: Snapshot, pool: Pool) -> list[Machine]:
+    """Return the control-plane machines that are still etcd members when the next new machine joins them."""
+    members = sort_by_deletion_order(snapshot, pool, _etcd_members(snapshot, pool))
+    leaving_count = max(0, len(members) - pool.replicas + 1)  # none, while a successor has yet to join
+    return list(members[leaving_count:] or members)
+
+
+def _etcd_members(snapshot: Snapshot, pool: Pool) -> list[Machine]:
+    machines = exclude_deleting(snapshot.machines_in_pool(pool))
+    return [machine for machine in machines if machine.node_name and not machine.is_leaving_etcd]
+
+
+def revert_limit(snapshot: Snapshot) -> str:
+    """Return what to append to the advice to revert, if that could take the control plane back to an older etcd.
+
+    A snapshot does not show the earlier commit. It may have had an older etcd if a machine still runs such a Talos, or
+    if the members' Talos is the first with their etcd.
+    """
+
+    def talos_of(machine: Machine) -> tuple[int, ...]:
+        return tuple(parse_version_numbers(machine.talos_version)[:2])
+
+    pools = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+    oldest = min((talos_of(member) for pool in pools for member in _etcd_members(snapshot, pool)), default=())
+    etcd = default_etcd_version(oldest)
+    if etcd is None or etcd == min(_ETCD_BY_TALOS.values()):
+        return ""
+    major, minor = first = min(talos for talos, its_etcd in _ETCD_BY_TALOS.items() if its_etcd == etcd)
+    if oldest != first and not any(
+        machine.talos_version and talos_of(machine) < first for machine in snapshot.machines
+    ):
+        return ""
+    return (
+        f" (keep the control plane on Talos v{major}.{minor} or newer, because an older etcd cannot join it; "
+        "only the workers can go back)"
+    )

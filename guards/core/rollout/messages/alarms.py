@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.gate_summary import hidden_workload_findings, outline_gate
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.findings import prepend_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
@@ -28,7 +27,7 @@ from guards.core.rollout.tracking.attention import (
     is_halted,
     is_lasting_second_cause,
 )
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, prepend_remedies
 from guards.core.wording import with_causes
 from guards.shared.naming import WAIT_OVERDUE_AFTER
 

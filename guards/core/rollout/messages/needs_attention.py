@@ -12,7 +12,6 @@ from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
-from guards.core.findings import collect_remedies
 from guards.core.gate import commands as gate_commands
 from guards.core.hosts.advice import urgent_spare_host_findings
 from guards.core.poll import Poll
@@ -37,7 +36,7 @@ from guards.core.rollout.tracking.attention import (
 from guards.core.rollout.tracking.machine_descriptions import summarize_unavailable
 from guards.core.rollout.tracking.stall import last_progress_if_stalled
 from guards.core.rounds import describe_suspected_hooks
-from guards.core.verdict import Finding, Verdict
+from guards.core.verdict import Finding, Verdict, collect_remedies
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration

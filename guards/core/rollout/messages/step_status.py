@@ -1,7 +1,6 @@
 """The status messages of a supervising step that has replaced all its machines."""
 
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME
-from guards.core.poll import Poll
+from guards.core.poll import UPDATE_SETTLE_TIME, Poll
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.rules.step_end import end_of_step_waits, replacements_to_await
 from guards.core.rollout.tracking.work_left import ROLLOUT_COMPLETE

@@ -24,8 +24,7 @@ from guards.core.gate.conditions.priority import precedes_control_plane, takes_o
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds.order import control_plane_run_holds
 from guards.core.gate.machines.removals import Removal
-from guards.core.gate.plan import permits_to_grant, plan
-from guards.core.gate.pool_plan import PoolGatePlan, is_any_unavailable
+from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
 from guards.core.poll import Poll
 from guards.core.rollout.rules.repair_obstacles import operator_needed_finding
 from guards.core.rollout.rules.retry_requests import find_impossible_retry

@@ -11,9 +11,15 @@ from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.in_place_updates import is_settling_after_update, update_end_time
 from guards.core.model import Machine, Snapshot
-from guards.core.poll import Poll, is_recently_created, max_unavailable_in, timestamp_age
+from guards.core.poll import (
+    Poll,
+    is_recently_created,
+    is_settling_after_update,
+    max_unavailable_in,
+    timestamp_age,
+    update_end_time,
+)
 from guards.core.rollout.rules.outlook import has_repairs
 from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.tracking.connectivity import counts_as_down

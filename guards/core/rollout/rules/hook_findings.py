@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from guards.core.explain.retry_runs import suggest_retries
 from guards.core.explain.skipping import skip_hooks_remedy
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import open_replacements, retried_records
+from guards.core.gate.replacements.records import open_replacements, retried_records
 from guards.core.poll import Poll
 from guards.core.rounds import HookRun, Round
 from guards.core.verdict import Finding

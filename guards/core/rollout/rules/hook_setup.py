@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope

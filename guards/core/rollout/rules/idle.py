@@ -7,20 +7,16 @@ A step is identified by the scope that it rolls out. This module exports `STEP_I
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.explain.unused import controller_may_retry
-from guards.core.gate.conditions.after_hooks import are_after_hooks_due
-from guards.core.gate.conditions.completion import completion_waits
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.explain.unused_permits import controller_may_retry
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.removals import Loss, classify_loss
-from guards.core.gate.machines.retried import is_retried
+from guards.core.gate.machines.removals import Loss, classify_loss, is_retried
 from guards.core.gate.machines.roster import is_departing, is_in_service
-from guards.core.gate.plan import permits_to_grant, plan
-from guards.core.gate.pool_plan import PoolGatePlan
-from guards.core.in_place_updates import is_in_update
+from guards.core.gate.plan import PoolGatePlan, permits_to_grant, plan
+from guards.core.gate.replacements.hooks import are_after_hooks_due
+from guards.core.gate.replacements.records import completion_waits, open_replacements
 from guards.core.model import Machine, Ready
-from guards.core.poll import Poll, is_state_unknown, may_be_starting
+from guards.core.poll import Poll, is_in_update, is_state_unknown, may_be_starting
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.rollout.tracking.work_left import describe_work_left

@@ -5,10 +5,10 @@ A broken machine that only waits for its repair is not work in progress, so its 
 
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.accounting import count_stable_machines
 from guards.core.gate.machines.damage import damaged_uids
 from guards.core.gate.machines.health import is_stable
 from guards.core.gate.machines.roster import is_departing
-from guards.core.gate.machines.worst_case import count_stable_machines
 from guards.core.gate.plan import plan
 from guards.core.model import Pool
 from guards.core.poll import Poll

@@ -7,13 +7,13 @@ replaces the workers that hold no data.
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
 from guards.core.gate.plan import is_in_step, plan
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting
 from guards.core.rollout.rules.counts import count_scope

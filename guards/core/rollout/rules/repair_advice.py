@@ -2,8 +2,7 @@
 
 from dataclasses import replace
 
-from guards.core.explain.other_runs import simulate_next_run
-from guards.core.explain.over_budget import is_over_budget
+from guards.core.explain.other_runs import is_over_budget, simulate_next_run
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.damage import damaged_uids

@@ -10,16 +10,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.explain.deletions import find_stuck_deletions
-from guards.core.gate.conditions.after_hooks import are_after_hooks_due
-from guards.core.gate.conditions.checks import is_failing_check
-from guards.core.gate.conditions.completion import completion_waits
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.damage import machines_in_transition
-from guards.core.gate.machines.data_holders import down_machines_with_data
-from guards.core.gate.plan import permits_to_grant, plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.machines.last_copies import down_machines_with_data
+from guards.core.gate.plan import PoolGatePlan, permits_to_grant, plan
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import are_after_hooks_due
+from guards.core.gate.replacements.records import completion_waits, open_replacements
 from guards.core.poll import Poll, timestamp_age
 from guards.core.rollout.rules.repair_advice import outlasts_repair_run, with_repair_remedies
 from guards.core.rollout.tracking.rounds import has_running_hooks

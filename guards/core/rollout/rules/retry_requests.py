@@ -8,11 +8,10 @@ from collections.abc import Iterator
 
 from guards.core.explain.retry_runs import suggest_retries
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import retried_records
-from guards.core.gate.machines.retried import is_named_retry
+from guards.core.gate.machines.removals import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
-from guards.core.gate.plan import plan
-from guards.core.gate.pool_plan import is_any_unavailable
+from guards.core.gate.plan import is_any_unavailable, plan
+from guards.core.gate.replacements.records import retried_records
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated

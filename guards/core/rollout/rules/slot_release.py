@@ -6,11 +6,11 @@ For example, after a health check has failed for eight hours, the run is suspend
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import is_failing_check
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
 from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
+from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.rules.waiting import sole_pending_waits

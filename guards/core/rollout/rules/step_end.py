@@ -3,9 +3,9 @@
 A replacement stays open after the new machine is Ready, until its hooks, soak time and health checks are over.
 """
 
-from guards.core.gate.conditions.after_hooks import are_after_hooks_due
 from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
-from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.replacements.hooks import are_after_hooks_due
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.gate.waits import waits_to_close
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Replacement

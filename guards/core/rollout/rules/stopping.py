@@ -4,10 +4,9 @@ Such a run grants no further permit. It keeps running until the open replacement
 """
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.completion import awaits_control_plane
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.tracking.rounds import has_running_hooks

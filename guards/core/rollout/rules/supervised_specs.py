@@ -6,8 +6,8 @@ while the pools still have these specs.
 
 from dataclasses import replace
 
+from guards.core.lease_state import pool_generations
 from guards.core.poll import Poll
-from guards.core.remediation_log import pool_generations
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.hooks import find_hook_failure, has_failed_hook

@@ -9,10 +9,10 @@ is suspended, a separate `wait` step watches the cluster, and hands back when th
 
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY, is_check_wait
 from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.plan import is_in_step, plan
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_check_wait
 from guards.core.poll import Poll
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
 from guards.core.rollout.rules.slot_release import slot_releasing_wait

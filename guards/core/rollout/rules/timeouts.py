@@ -11,9 +11,9 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.findings import report_gate_state
+from guards.core.explain.gate_summary import report_gate_state
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.explain.unused import controller_may_retry
+from guards.core.explain.unused_permits import controller_may_retry
 from guards.core.gate.commands import inspect_machines_remedy, submit
 from guards.core.observations import Progress
 from guards.core.poll import Poll

@@ -6,9 +6,9 @@ For example, a soak time of two hours must not trigger a progress timeout of one
 
 from datetime import timedelta
 
-from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.workloads import find_broken_workloads
 from guards.core.gate.plan import permits_to_grant, plan
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.hosts.advice import host_waits
 from guards.core.observations import Progress
 from guards.core.poll import Poll

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from datetime import datetime
 
 from guards.core.explain.manual_repairs import find_blocked_repairs
-from guards.core.gate.conditions.checks import is_check_wait, is_failing_check
+from guards.core.gate.replacements.checks import is_check_wait, is_failing_check
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import (
     cause_of,

@@ -6,8 +6,8 @@ the hooks, it could make them run again, and they would disturb the check again.
 
 from dataclasses import replace
 
-from guards.core.gate.conditions.blame import blame_key
-from guards.core.gate.conditions.checks import is_failing_check
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import blame_key
 from guards.core.poll import Poll
 from guards.core.rounds import SIDE_EFFECT_PERIOD, Preparation
 from guards.core.verdict import Wait

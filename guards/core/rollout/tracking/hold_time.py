@@ -10,8 +10,8 @@ since then. A machine that is excused at 10:00 gains nothing at 10:01, but three
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.conditions.hooks import find_hook_run, find_open_round
 from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.replacements.hooks import find_hook_run, find_open_round
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.disturbed_checks import awaits_only_stable_checks, with_checks_stable_at
 from guards.core.rollout.tracking.obstacles import find_obstacles, is_removable_now

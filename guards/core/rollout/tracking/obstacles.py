@@ -1,6 +1,6 @@
 """Find what keeps one machine from being removed, such as a failing health check or a missing approval."""
 
-from guards.core.gate.machines.worst_case import machines_pending_removal
+from guards.core.gate.machines.accounting import machines_pending_removal
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.verdict import Wait

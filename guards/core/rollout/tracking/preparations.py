@@ -6,8 +6,8 @@ preparation becomes stale, and the gate requires the hooks again. Each call belo
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.baselines import find_baseline
 from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.replacements.baselines import find_baseline
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.hold_time import (
     update_hold,

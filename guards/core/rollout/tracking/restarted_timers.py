@@ -7,12 +7,12 @@ the wait seems about to end. Only a comparison with the end that was first expec
 from collections.abc import Iterable
 from datetime import timedelta
 
-from guards.core.gate.conditions.checks import longest_stable_for
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.conditions.soak import soak_time
 from guards.core.gate.machines.health import spec_applied_at
-from guards.core.gate.machines.recovery import RECOVERY_PERIOD
+from guards.core.gate.machines.last_copies import RECOVERY_PERIOD
 from guards.core.gate.machines.roster import find_record_pool
+from guards.core.gate.replacements.checks import longest_stable_for
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.gate.replacements.soak import soak_time
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.rollout.tracking.attention import (

@@ -1,6 +1,6 @@
 """Whether the run's rounds are calling hooks."""
 
-from guards.core.gate.conditions.hooks import find_hook_run
+from guards.core.gate.replacements.hooks import find_hook_run
 from guards.core.poll import Poll
 from guards.core.rounds import Round
 

@@ -4,7 +4,7 @@ For example, a `beforeMachine` hook stops a storage daemon, and the check `ceph`
 records `{"check ceph": "beforeMachine (stop-osd)"}` until that check passes.
 """
 
-from guards.core.gate.conditions.blame import blame_key
+from guards.core.gate.replacements.hooks import blame_key
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.obstacles import find_obstacles
 from guards.core.rounds import Preparation

@@ -4,9 +4,8 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.machines.order import exclude_deleting, is_skipped_by_update
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME, is_settling_after_update
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll
+from guards.core.poll import UPDATE_SETTLE_TIME, Poll, is_settling_after_update
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
 from guards.shared.remedies import Remedy, Risk, inspection_remedy

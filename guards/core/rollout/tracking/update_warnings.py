@@ -7,9 +7,8 @@ MachineHealthCheck may delete the rebooting machine.
 from collections.abc import Iterator
 
 from guards.core.gate.machines.accounting import is_gate_open
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME
 from guards.core.model import Pool
-from guards.core.poll import Poll
+from guards.core.poll import UPDATE_SETTLE_TIME, Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope

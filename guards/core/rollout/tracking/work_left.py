@@ -11,8 +11,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.damage import machines_in_transition
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.plan import plan
-from guards.core.in_place_updates import UPDATE_SETTLE_TIME, is_settling_after_update
-from guards.core.poll import Poll
+from guards.core.poll import UPDATE_SETTLE_TIME, Poll, is_settling_after_update
 from guards.core.rollout.tracking.completion import describe_unfinished, sort_stuck_first, why_unfinished
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition

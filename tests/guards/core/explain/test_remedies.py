@@ -3,12 +3,10 @@
 import pytest
 
 from guards.core.explain.gate_summary import summarize_gate
-from guards.core.explain.manual_delete import manual_delete_remedy
-from guards.core.explain.manual_repairs import find_blocked_repairs
+from guards.core.explain.manual_repairs import find_blocked_repairs, manual_delete_remedy
 from guards.core.explain.other_runs import stop_run_step
 from guards.core.explain.remedies import suggest_remedies
-from guards.core.explain.repair_attempts import RepairAttempt
-from guards.core.explain.repair_offers import attempt_as_remedy
+from guards.core.explain.repair_attempts import RepairAttempt, attempt_as_remedy
 from guards.core.verdict import Finding
 from guards.shared.check_specs import encode_checks
 from guards.shared.remedies import Risk

@@ -7,9 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.retries import expected_back_off
-from guards.core.explain.unused import controller_may_retry
-from guards.core.explain.unused_causes import unused_permit_findings
+from guards.core.explain.back_off import expected_back_off
+from guards.core.explain.unused_permits import controller_may_retry, unused_permit_findings
 from guards.kube.capi.control_planes import registry
 from guards.shared.remedies import Risk
 from tests.support.core.builders import after

@@ -9,9 +9,9 @@ from random import Random
 
 import pytest
 
-from guards.core.gate.conditions.records import current_records
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import permits_to_grant
+from guards.core.gate.replacements.records import current_records
 from guards.core.gate.transitions import grant_permits
 from guards.core.invariants.check import Violation, find_permit_violations
 from guards.core.poll import Poll

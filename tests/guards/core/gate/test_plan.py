@@ -2,8 +2,7 @@
 
 import pytest
 
-from guards.core.gate.plan import all_holds, current_set_names, is_in_step, permits_to_grant, plan
-from guards.core.gate.pool_plan import PoolGatePlan
+from guards.core.gate.plan import PoolGatePlan, all_holds, current_set_names, is_in_step, permits_to_grant, plan
 from guards.core.observations import WorkflowState
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.replacements import Departure

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.hosts.peers import with_peers, without_permitted_peers
+from guards.core.hosts.tracking import with_peers, without_permitted_peers
 from tests.support.gate.polls import cases, permit, with_machine
 from tests.support.hosts.polls import host, poll_with
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.freed import FreedHost, HostStage
-from guards.core.hosts import departures, next_hosts, tracking
+from guards.core.hosts import tracking
 from guards.core.poll import Poll
 from guards.core.replacements import Cause
 from tests.support.core.builders import LONG_AGO, NOON, WORKERS, after
@@ -43,7 +43,7 @@ def test_unexpected_departure_is_recorded_without_an_installation(earlier) -> No
     poll = poll_with(*earlier, w="deleting broken deleting", records=[])
     poll = with_machine(poll, "w-1", server_name="s-1", addresses=("10.0.0.1", "10.0.0.2"))
     poll = with_machine(poll, "w-2", server_name="s-2", addresses=("10.0.0.1",))
-    assert hosts_of(departures.with_departures(poll)) == [
+    assert hosts_of(tracking.with_departures(poll)) == [
         host(IN_USE, 1, installation_id="", left_with_permit=False, addresses=("10.0.0.2", "10.0.0.1"))
     ]
 
@@ -51,25 +51,25 @@ def test_unexpected_departure_is_recorded_without_an_installation(earlier) -> No
 def test_record_is_kept_while_its_machine_exists() -> None:
     hosts = [host(IN_USE, 1), host(IN_USE, 2, left_with_permit=None)]
     poll = with_machine(poll_with(*hosts, w="deleting new new"), "w-1", server_name="s-1")
-    assert hosts_of(departures.with_departures(poll)) == hosts
+    assert hosts_of(tracking.with_departures(poll)) == hosts
 
 
 def test_host_has_left_once_its_machine_is_gone() -> None:
-    assert hosts_of(departures.with_departures(poll_with(host(IN_USE, stage_since=LONG_AGO)))) == [host(LEFT)]
+    assert hosts_of(tracking.with_departures(poll_with(host(IN_USE, stage_since=LONG_AGO)))) == [host(LEFT)]
 
 
 def test_host_that_another_machine_has_taken_is_forgotten() -> None:
     poll = with_machine(poll_with(host(number=7), host()), "w-1", server_name="s-7")
-    assert hosts_of(departures.with_departures(poll)) == [host()]
+    assert hosts_of(tracking.with_departures(poll)) == [host()]
 
 
 def test_without_servers_a_host_is_forgotten_with_its_replacement() -> None:
-    assert hosts_of(departures.with_departures(poll_with(host(number=7), host(), preconditions=""))) == [host()]
+    assert hosts_of(tracking.with_departures(poll_with(host(number=7), host(), preconditions=""))) == [host()]
 
 
 def test_only_the_latest_twenty_freed_hosts_are_kept() -> None:
     freed = [host(number=number) for number in range(10, 31)]
-    assert hosts_of(departures.with_departures(poll_with(host(IN_USE, 1), *freed))) == [host(IN_USE, 1), *freed[1:]]
+    assert hosts_of(tracking.with_departures(poll_with(host(IN_USE, 1), *freed))) == [host(IN_USE, 1), *freed[1:]]
 
 
 SUCCESSOR = {"records": [replace(record("w"), name="w-9")]}
@@ -97,7 +97,7 @@ VANISHED = {
 
 @pytest.mark.parametrize(("facts", "expected"), **cases(VANISHED))
 def test_vanished_machine_had_a_permit_unless_it_had_lapsed(facts, expected) -> None:
-    (freed,) = hosts_of(departures.with_departures(poll_with(host(IN_USE, left_with_permit=None), **facts)))
+    (freed,) = hosts_of(tracking.with_departures(poll_with(host(IN_USE, left_with_permit=None), **facts)))
     assert freed.left_with_permit is expected
 
 
@@ -106,7 +106,7 @@ def test_permit_must_have_been_usable_when_the_deletion_began(revoked, expected)
     permits = [permit("cp-1", revoked=seconds) for seconds in revoked]
     replacement = replace(record("cp", removed_machine_name="cp-1", gone_at=None), name="cp-1")
     poll = poll_with(host(IN_USE, machine_name="cp-1", left_with_permit=None), permits=permits, records=[replacement])
-    (freed,) = hosts_of(departures.with_departures(with_machine(poll, "cp-1", deleting_since=after(-100))))
+    (freed,) = hosts_of(tracking.with_departures(with_machine(poll, "cp-1", deleting_since=after(-100))))
     assert freed.left_with_permit is expected
 
 
@@ -120,7 +120,7 @@ def before_a_permit(*hosts: FreedHost, **facts) -> Poll:
 
 
 def test_next_host_is_recorded_with_its_installation_and_peers() -> None:
-    freed, following = hosts_of(next_hosts.with_next_hosts(before_a_permit(host(number=7), host(IN_USE, 1))))
+    freed, following = hosts_of(tracking.with_next_hosts(before_a_permit(host(number=7), host(IN_USE, 1))))
     assert freed == host(number=7)
     assert (following.machine_name, following.installation_id) == ("cp-1", ANSWER.node_identity)
     assert following.addresses == (ANSWER.address, "10.0.0.9")
@@ -130,23 +130,23 @@ def test_next_host_is_recorded_with_its_installation_and_peers() -> None:
 def test_revoked_permit_keeps_the_peers_that_its_checks_saw() -> None:
     recorded = host(IN_USE, machine_name="cp-1", ready_peer_names=("cp-2",))
     poll = before_a_permit(recorded, cp="old rebooting new", permits=[permit("cp-1", revoked=5)])
-    assert hosts_of(next_hosts.with_next_hosts(poll)) == [recorded]
+    assert hosts_of(tracking.with_next_hosts(poll)) == [recorded]
 
 
 def test_machine_without_a_server_is_passed_over() -> None:
     poll = before_a_permit(cp=OLD, permits=[permit("cp-2"), permit("cp-3")])
     poll = with_machine(poll, "cp-3", server_name="s-3")
-    assert [freed.machine_name for freed in hosts_of(next_hosts.with_next_hosts(poll))] == ["cp-3"]
+    assert [freed.machine_name for freed in hosts_of(tracking.with_next_hosts(poll))] == ["cp-3"]
 
 
 def test_installation_is_not_recorded_once_the_machine_is_leaving() -> None:
     poll = before_a_permit(cp=NEW, w="old+leaving old old", permits=[permit("w-old", 2)])
-    assert hosts_of(next_hosts.with_next_hosts(with_machine(poll, "w-1", server_name="s-1"))) == []
+    assert hosts_of(tracking.with_next_hosts(with_machine(poll, "w-1", server_name="s-1"))) == []
 
 
 def test_mark_that_is_set_during_the_deletion_is_recorded() -> None:
     poll = with_machine(poll_with(host(IN_USE, 1), w="deleting new new"), "w-1", skips_remediation=True)
-    assert hosts_of(departures.with_departures(poll)) == [host(IN_USE, 1, is_under_maintenance=True)]
+    assert hosts_of(tracking.with_departures(poll)) == [host(IN_USE, 1, is_under_maintenance=True)]
 
 
 SERVERS = {

@@ -13,13 +13,17 @@ from guards.core.lease_state import Action, ActionState, LeaseState, Remediation
 from guards.core.model import Snapshot
 from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
-from guards.core.remediation.advice import decide_remediation, list_talos_targets
-from guards.core.remediation.case import RemediationCase
+from guards.core.remediation.advice import (
+    decide_remediation,
+    describe_evidence,
+    find_down_machines,
+    find_stuck_machine,
+    list_talos_targets,
+)
 from guards.core.remediation.ladder import EscalationStep
-from guards.core.remediation.messages import describe_evidence
+from guards.core.remediation.objections import RemediationCase
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.remediation.stuck import find_down_machines, find_stuck_machine
 from guards.core.run_state import RunState
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
 from tests.support.messages import says

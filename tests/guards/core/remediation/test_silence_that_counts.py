@@ -12,11 +12,9 @@ from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, Talos
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.remediation.case import RemediationCase
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
-from guards.core.remediation.objections import find_action_objections
+from guards.core.remediation.objections import RemediationCase, find_action_objections, may_still_be_booting
 from guards.core.remediation.silence import record_unreachable_machines
-from guards.core.remediation.talos_objections import may_still_be_booting
 from guards.core.run_state import RunState
 from guards.talos.no_answer import classify_failure
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot

@@ -4,9 +4,13 @@ import pytest
 
 from guards.core.gate import commands
 from guards.core.request_record import Ending, Origin, RequestRecord
-from guards.core.requests.admission import decline_unrequested_run, refuse_outdated_backstop_run
+from guards.core.requests.admission import (
+    decline_unrequested_run,
+    record_admitted_run,
+    record_declined_run,
+    refuse_outdated_backstop_run,
+)
 from guards.core.requests.continuation import next_run_name
-from guards.core.requests.recording import record_admitted_run, record_declined_run
 from guards.parameters import Scope
 from tests.support.core.builders import CP, WORKERS, after, parameters
 from tests.support.core.requests import last_run, polled, recorded, seen, submission

@@ -9,9 +9,9 @@ from guards.core.requests.notices import (
     UnfinishedRun,
     is_notice_due,
     stalled_run_notice,
+    waiting_work_notice,
     without_old_topics,
 )
-from guards.core.requests.waiting_work import waiting_work_notice
 from guards.core.rollout.advance import build_poll
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run, polled, recorded, seen

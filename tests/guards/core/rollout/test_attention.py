@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.gate.conditions.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Ready
 from guards.core.observations import Progress, WorkflowState
 from guards.core.poll import Poll

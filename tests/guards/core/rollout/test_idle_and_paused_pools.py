@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import LeaseState
+from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Machine, Pool, Snapshot, Strategy
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.needs_attention import attention_messages

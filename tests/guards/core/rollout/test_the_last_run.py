@@ -5,8 +5,15 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.last_run import LastRun, find_uncovered_failure
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, collect_run_metrics
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    LastRun,
+    LeaseState,
+    RemediationRecord,
+    collect_run_metrics,
+    find_uncovered_failure,
+)
 from guards.core.model import Snapshot
 from guards.core.observations import PinnedPool
 from guards.core.poll import Poll

@@ -1,8 +1,8 @@
 import pytest
 
 from guards.core.request_record import Ending
+from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.verdict import Decision, Finding, Result
-from guards.core.workflow_size import WORKFLOW_FULL_KEY
 from guards.exits import Exit
 from guards.kube.argo.endings import classify_ending
 from guards.shared.hooks import Phase

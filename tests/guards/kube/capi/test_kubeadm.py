@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.explain.findings import report_gate_state
+from guards.core.explain.gate_summary import report_gate_state
 from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.observations import machine_spec
 from guards.core.rollout.decide import decide

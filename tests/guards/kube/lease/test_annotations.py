@@ -17,8 +17,7 @@ import pytest
 
 from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state
 from guards.core.freed import HostStage
-from guards.core.last_run import LastRun
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, ReplacementDurations
+from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.model import Snapshot
 from guards.core.observations import LifecycleStage
 from guards.core.poll import Poll

@@ -4,8 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.last_run import LastRun
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
+from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord
 from guards.core.request_record import Ending, with_stop
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict

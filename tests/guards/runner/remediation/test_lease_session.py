@@ -11,8 +11,7 @@ from typing import Any
 import pytest
 
 from guards.core.checkpoint import extract_persisted_state
-from guards.core.last_run import MAX_SENTENCE_BYTES, LastRun
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
+from guards.core.lease_state import MAX_SENTENCE_BYTES, Action, ActionState, LastRun, LeaseState, RemediationRecord
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll

@@ -8,8 +8,14 @@ from itertools import pairwise
 
 import pytest
 
-from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
-from guards.core.remediation_log import find_budgeted_remediations, prune_remediations
+from guards.core.lease_state import (
+    Action,
+    ActionState,
+    LeaseState,
+    RemediationRecord,
+    find_budgeted_remediations,
+    prune_remediations,
+)
 from guards.kube.lease.encoding import encode_lease_state
 from guards.kube.lease.parsing import parse_lease_state
 from guards.simulator import faults

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.concurrency import estimate_total_time, max_parallel_pools
+from guards.core.gate.conditions.replacement_times import estimate_total_time, max_parallel_pools
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of, with_snapshot
 from tests.support.hooks.polls import hooks
 

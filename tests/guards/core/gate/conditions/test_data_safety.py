@@ -5,10 +5,15 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import earlier_hook_waits, preparation_waits, soak_waits
+from guards.core.gate.conditions.data_safety import (
+    earlier_hook_waits,
+    find_blocking_replacements,
+    machines_with_data,
+    preparation_waits,
+    soak_waits,
+)
 from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.removal_checks import check_waits_for_machines, health_check_waits
-from guards.core.gate.conditions.replacement_limit import find_blocking_replacements, machines_with_data
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, count_stranded_replicas
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready

@@ -9,10 +9,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.permit_periods import earliest_start, next_permit_period
 from guards.core.gate.conditions.windows import (
     LENGTHEN_WINDOWS_REMEDY,
     describe_required_time,
+    earliest_start,
+    next_permit_period,
     window_holds,
     window_waits,
 )

@@ -2,14 +2,16 @@
 
 import pytest
 
-from guards.core.gate.conditions.precondition_findings import fix_remedies, waiver_remedy
 from guards.core.gate.conditions.preconditions import (
+    fix_remedies,
     is_precondition_wait,
     pools_to_replace,
+    precondition_holds,
     precondition_outcomes,
+    precondition_waits,
     unmet_preconditions,
+    waiver_remedy,
 )
-from guards.core.gate.conditions.removal_preconditions import precondition_holds, precondition_waits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.verdict import Wait

@@ -12,10 +12,11 @@ import pytest
 from guards.core.explain.unchecked import disabled_probes, unchecked_preconditions
 from guards.core.gate.conditions.preconditions import (
     are_preconditions_current,
+    precondition_holds,
+    precondition_waits,
     reasons_not_to_start,
     unmet_preconditions,
 )
-from guards.core.gate.conditions.removal_preconditions import precondition_holds, precondition_waits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState

@@ -6,8 +6,12 @@ Each case lists all findings, by their rule and by what they must name.
 import pytest
 
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds, recovery_waits
-from guards.core.gate.conditions.repair_choice import choose_machines_to_repair, name_required_reason
-from guards.core.gate.conditions.repairs import find_scale_down_blockers, repair_holds
+from guards.core.gate.conditions.repairs import (
+    choose_machines_to_repair,
+    find_scale_down_blockers,
+    name_required_reason,
+    repair_holds,
+)
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage

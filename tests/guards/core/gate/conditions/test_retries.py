@@ -5,7 +5,7 @@ import pytest
 from guards.core.gate.conditions.removal_checks import health_check_waits
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.machines.prediction import predict_removals
-from guards.core.gate.machines.retried import is_named_retry, is_retried
+from guards.core.gate.machines.removals import is_named_retry, is_retried
 from guards.core.readings import CheckReading
 from guards.core.rounds import Round
 from guards.shared.check_specs import encode_checks

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.permit_periods import time_until_revocation
+from guards.core.gate.conditions.windows import time_until_revocation
 from guards.core.gate.machines.health import is_broken
 from guards.core.gate.plan import plan
 from guards.core.observations import Downtime

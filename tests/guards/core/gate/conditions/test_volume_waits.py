@@ -4,8 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.data_loss import data_loss_outcomes
-from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, volume_waits
+from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.shared.preconditions import Probe

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.machines import accounting, attribution, worst_case
+from guards.core.gate.machines import accounting, attribution
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.permits import Gate
 from guards.shared.strict import ScaleDownGatedPools
@@ -135,12 +135,12 @@ UNAVAILABLE = {
 @pytest.mark.parametrize(("pool", "state", "count"), **cases(UNAVAILABLE))
 def test_machines_that_have_a_removal_permit_are_counted_as_already_unavailable(pool, state, count):
     poll = make_poll(**state)
-    assert worst_case.count_worst_case_down(poll, pool_of(poll, pool)) == count
+    assert accounting.count_worst_case_down(poll, pool_of(poll, pool)) == count
 
 
 def test_count_of_unavailable_machines_includes_both_the_granted_permits_and_a_proposed_one():
     poll = make_poll(permits=[CP1])
-    assert worst_case.count_worst_case_down(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
+    assert accounting.count_worst_case_down(poll, pool_of(poll, "cp"), [permit("cp-2")]) == 2
 
 
 GOING = {
@@ -159,13 +159,13 @@ GOING = {
 @pytest.mark.parametrize(("state", "names"), **cases(GOING))
 def test_upcoming_machine_removals_are_predicted_from_permits_and_machine_set_replicas(state, names):
     poll = make_poll(**state)
-    assert [m.name for pool in poll.pools for m in worst_case.machines_pending_removal(poll, pool)] == names
+    assert [m.name for pool in poll.pools for m in accounting.machines_pending_removal(poll, pool)] == names
 
 
 def test_override_for_the_current_machine_set_counts_if_a_scale_down_needs_a_permit():
     poll = make_poll(w_pool={"replicas": 2}, overrides=[override("MachineSet", "w-new", generation=1, min_replicas=2)])
     poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
-    assert [m.name for m in worst_case.machines_pending_removal(poll, pool_of(poll, "w"))] == ["w-1"]
+    assert [m.name for m in accounting.machines_pending_removal(poll, pool_of(poll, "w"))] == ["w-1"]
 
 
 ACCOUNTS = {

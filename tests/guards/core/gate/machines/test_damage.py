@@ -11,8 +11,12 @@ from guards.core.gate.machines.damage import (
     recorded_last_copies,
     repair_candidates,
 )
-from guards.core.gate.machines.data_holders import down_machines_with_data, may_hold_data_reason
-from guards.core.gate.machines.last_copies import last_copy_names, record_damage
+from guards.core.gate.machines.last_copies import (
+    down_machines_with_data,
+    last_copy_names,
+    may_hold_data_reason,
+    record_damage,
+)
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage

@@ -1,7 +1,7 @@
 """How a replacement record changes when its pool gains or loses a Machine or a replica."""
 
 from guards.core.gate.machines.roster import group_machines_by_pool
-from guards.core.gate.machines.successor_matching import match_successors
+from guards.core.gate.machines.tracking import match_successors
 from guards.core.replacements import Replacement
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import make_poll, record

@@ -1,0 +1,88 @@
+"""Estimate how long a controller waits before it retries a write that the gate has rejected.
+
+Most controllers back off exponentially. After a long hold, a new permit can therefore stay unused until the back-off
+ends or the next periodic resync comes. These figures are used only for estimates and messages.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.gate.conditions.windows import (
+    LENGTHEN_WINDOWS_REMEDY,
+    describe_required_time,
+    health_check_warm_up,
+    longest_window,
+    next_permit_period,
+    required_window_time,
+)
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+
+DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
+"""The default sync period of Cluster API's controllers. A resync ends any back-off."""
+MAX_BACK_OFF = timedelta(minutes=17)
+"""The upper bound for a controller's back-off: controller-runtime waits at most 1,000 s after a rejected write."""
+SYNC_JITTER_FACTOR = 1.1
+"""The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
+RECONCILE_DELAY = timedelta(seconds=24)
+"""The estimated time from a controller's resync until it has reconciled the object."""
+RESYNCING_PROVIDERS = ("kubeadm",)
+"""The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
+
+Their next retry is estimated from `syncPeriod`. The same estimate is used for all worker pools, which Cluster API's
+core controller manages.
+"""
+
+
+def uses_back_off(pool: Pool) -> bool:
+    """Return whether the pool's controller waits longer and longer between retries while the gate rejects its writes.
+
+    The Talos control-plane provider does not: it retries every 10 s.
+    """
+    return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
+
+
+def expected_back_off(poll: Poll, pool: Pool) -> timedelta:
+    """Return the expected delay before a controller that is backing off uses a newly granted permit."""
+    if not uses_back_off(pool):
+        return timedelta(0)
+    sync_period = _sync_period(poll, pool) or DEFAULT_SYNC_PERIOD
+    return min(sync_period, MAX_BACK_OFF)
+
+
+def max_retry_delay(poll: Poll, pool: Pool) -> timedelta:
+    """Return the longest delay before a controller that is backing off uses a newly granted permit."""
+    sync_period = _sync_period(poll, pool)
+    if not sync_period:
+        return MAX_BACK_OFF
+    return min(sync_period * SYNC_JITTER_FACTOR + RECONCILE_DELAY, MAX_BACK_OFF)
+
+
+def _sync_period(poll: Poll, pool: Pool) -> timedelta:
+    """Return the sync period of the pool's controller, or zero if it is unknown."""
+    if pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS:
+        return poll.parameters.sync_period
+    return timedelta(0)
+
+
+def short_window_findings(poll: Poll, pool: Pool) -> Iterator[Finding]:
+    """Warn if the maintenance windows are too short for the controller's retry back-off plus one replacement.
+
+    Every window could then pass without a machine being replaced.
+
+    Between windows, the gate rejects the controller's removals, so it may still be backing off when the next one opens.
+    """
+    delay = expected_back_off(poll, pool)
+    if not next_permit_period(poll, pool):
+        return
+
+    needed_time = health_check_warm_up(poll, pool) + required_window_time(poll, pool) + delay
+    if longest_window(poll) < needed_time:
+        text = (
+            f"every maintenance window may pass without a replacement: {describe_required_time(poll, pool)}, "
+            f"and the controller may back off for {format_duration(delay)} first"
+        )
+        yield Finding("window", text, subject=pool.reference, remedies=(LENGTHEN_WINDOWS_REMEDY,))

@@ -1,0 +1,343 @@
+"""Decide whether a replacement still waits for the workloads of its old Node.
+
+A successor can be Ready and still be unable to run what the old Node ran, for example because it lacks a label. With
+`preconditions.workloads`, a record therefore keeps the old Node's baseline. Once the successor is available, the step
+compares the cluster with the baseline in the background. `comparison_waits` turns the latest result into a wait.
+
+A baseline lists the workloads that work on the machine's Node, so it must be read before the `beforeMachine` hooks,
+which may drain the Node. It moves through three places:
+
+1. the snapshot, when it has just been read;
+2. the machine's preparation in the run state, once the hooks have been called;
+3. the replacement's record in the RolloutPermit, once the permit is granted.
+
+The last two successors that have passed are still watched, because a fault can take minutes to show
+(`with_passed_records`).
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate import commands
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.health import is_reverted
+from guards.core.gate.machines.roster import find_record_pool, is_departing
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.machines.versions import revert_limit
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.poll import Poll, is_available
+from guards.core.replacements import Replacement, ReplacementRecords
+from guards.core.verdict import Wait
+from guards.core.workloads import (
+    COMPARISON_STABLE_FOR,
+    CONTROL_PLANE_COMPONENTS,
+    MAX_READING_AGE,
+    STATIC_POD,
+    BaselineComparison,
+    ComparisonReading,
+    Regression,
+    Workload,
+    WorkloadBaseline,
+)
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.preconditions import waiver_instructions
+from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
+
+REVERT_COMMIT_REMEDY = safe_remedy(
+    "if a commit has broken the workload, revert it, and commit a correction only once that is rolled out"
+)
+"""The revert must come first, because it replaces the broken successor.
+
+A corrected commit would make Cluster API remove another working machine before that successor.
+"""
+MAX_DESCRIBED_REGRESSIONS = 5
+"""A wait only counts the others, because it is stored in the Lease. Its waiver covers them too."""
+
+WATCHED_SUCCESSORS = 2
+"""The newest successor has only just passed when the next permit is due. The one before it has had time to fail."""
+WATCH_AFTER_ROLLOUT = timedelta(days=1)
+"""How long the last successors of a finished rollout can hold another one. A later fault has some other cause."""
+
+
+def find_stored_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
+    """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
+    previous = _find_previous_record(poll, machine_name)
+    # A stopped run leaves the record of an unused permit behind. Its baseline can be of any age, so it counts only
+    # if this poll still tracks the record.
+    is_tracked = any(record.name == machine_name for record in tracked_records(poll).replacements)
+    if previous and previous.workload_baseline:
+        is_permit_unused = previous.removal_started_at is None
+        if is_permit_unused and is_tracked:
+            return previous.workload_baseline
+
+    preparation = poll.run_state.preparations.get(machine_name)
+    prepared = preparation.workload_baseline if preparation else None
+    return find_original_baseline(poll, machine_name) or prepared
+
+
+def find_original_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
+    """Return the baseline that a recent successor has passed, if a revert replaces it. It may have broken since."""
+    for record in _passed_records(poll):
+        successor = find_successor(poll, record)
+        pool = find_record_pool(poll, record)
+        if successor and pool and successor.name == machine_name and is_reverted(poll, pool, successor):
+            return record.workload_baseline
+    return None
+
+
+def find_baseline(poll: Poll, machine_name: str) -> WorkloadBaseline | None:
+    """Return the machine's stored baseline, or else one that has just been read."""
+    if baseline := find_stored_baseline(poll, machine_name):
+        return baseline
+
+    for machine in poll.snapshot.machines:
+        if machine.name != machine_name:
+            continue
+        reading = poll.snapshot.workload_readings.baselines.get(machine.node_name)
+        if reading and poll.now - reading.read_at <= MAX_READING_AGE:
+            return reading.baseline
+    return None
+
+
+def with_baseline(poll: Poll, record: Replacement) -> Replacement:
+    """Return the record with the baseline of the machine that it originally replaced.
+
+    If a successor is replaced too, its Node is not used for a new baseline, because its workloads may be broken.
+    """
+    if not poll.parameters.compares_workloads:
+        return record
+    baseline = record.workload_baseline
+    if record.removal_started_at is None:
+        return replace(record, workload_baseline=baseline or find_baseline(poll, record.name))
+
+    # After the removal has begun, only a new record may still get a baseline. A record is opened this late if
+    # the controller has picked another machine than the expected one.
+    previous = _find_previous_record(poll, record.name)
+    if previous is None and record.removed_machine_name == record.name:
+        baseline = baseline or find_baseline(poll, record.name)
+
+    if record.scope is Scope.CONTROL_PLANE and not record.is_scale_down:
+        # Only a removal that has just begun gets a stand-in, which would otherwise undo `gate skip --workloads`.
+        known_start = previous.started_at_rfc3339 if previous and previous.removal_started_at else None
+        if baseline is None and known_start != record.started_at_rfc3339:
+            baseline = WorkloadBaseline(node_name=record.name, read_at=record.opened_at.replace(microsecond=0))
+        if baseline:
+            baseline = _with_components(baseline)
+    return replace(record, workload_baseline=baseline)
+
+
+def _with_components(baseline: WorkloadBaseline) -> WorkloadBaseline:
+    """Add the control plane's components that the baseline lacks, as when the old machine was down."""
+    recorded = set(map(str, baseline.workloads))
+    components = [Workload(kind=STATIC_POD, namespace="kube-system", name=name) for name in CONTROL_PLANE_COMPONENTS]
+    missing = [component for component in components if str(component) not in recorded]
+    return replace(baseline, workloads=(*missing, *baseline.workloads))
+
+
+def _find_previous_record(poll: Poll, name: str) -> Replacement | None:
+    """Return the record as an earlier poll wrote it to the RolloutPermit."""
+    stored_records = gate_of(poll.snapshot).records.replacements
+    return next((record for record in stored_records if record.name == name), None)
+
+
+def needs_workload_comparison(poll: Poll, record: Replacement) -> bool:
+    """Return whether the replacement is complete only once its baseline works again."""
+    if not poll.parameters.compares_workloads or record.is_scale_down:
+        return False
+    return record.workload_baseline is not None and bool(record.workload_baseline.workloads)
+
+
+def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | None:
+    """Return the comparison that the record needs now, or None.
+
+    There is none until the `afterMachine` hooks have succeeded, because a workload may depend on their work.
+    """
+    successor = find_successor(poll, record)
+    if not needs_workload_comparison(poll, record) or record.departures_awaiting_hooks or successor is None:
+        return None
+    if record.workload_baseline is None or record.available_at is None:
+        return None
+    available_at = record.available_at.replace(microsecond=0)  # the RolloutPermit stores whole seconds
+    restart_counts = record.restart_counts if record.passed_at else None
+    return BaselineComparison(record.workload_baseline, successor.node_name, available_at, restart_counts)
+
+
+def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
+    """Return what worked before the replacement, and did not work at the latest comparison."""
+    reading = latest_reading(poll, record)
+    return reading.regressions if reading else ()
+
+
+def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield a reason to wait until the record's baseline has worked for `COMPARISON_STABLE_FOR`."""
+    if record.workload_baseline is None or not needs_workload_comparison(poll, record):
+        return
+
+    baseline = record.workload_baseline
+    subject = f"the workloads of Node {baseline.node_name}" if baseline.was_read else f"the workloads of {record.name}"
+    reading = latest_reading(poll, record)
+    if reading is None:
+        reason = f"{subject} have not been compared yet"
+        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
+    elif not reading.is_passing:
+        yield _failed_comparison_wait(poll, record, reading, subject)
+    elif poll.now - reading.read_at > MAX_READING_AGE:
+        yield Wait("workload", f"{subject} have no current result", key=record.name, awaited_description=subject)
+    elif not reading.is_stable:
+        reason = f"{subject} work again, and must do so for {format_duration(COMPARISON_STABLE_FOR)}"
+        yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
+
+
+def revert_commit_remedy(poll: Poll) -> Remedy:
+    """Return `REVERT_COMMIT_REMEDY`, limited to the workers if the control plane may be unable to go back."""
+    return safe_remedy(REVERT_COMMIT_REMEDY.text + revert_limit(poll.snapshot))
+
+
+def connect_cluster_remedy(poll: Poll) -> Remedy:
+    """Return the remedy for a workload cluster that the run cannot read."""
+    return safe_remedy("if access is missing, connect the cluster", commands.cli(poll, "connect"))
+
+
+def skip_workloads_remedy(poll: Poll, record: Replacement) -> Remedy:
+    """Return the remedy that lets the replacement complete although its workloads do not work."""
+    text = f"stop waiting for the workloads of {record.name}, which keeps any hooks, soak time and checks"
+    return Remedy(text, f"{commands.close_replacement(poll, record)} --workloads", Risk.SAFEGUARDS)
+
+
+def latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
+    comparison = build_comparison(poll, record)
+    return poll.snapshot.workload_readings.comparisons.get(comparison) if comparison else None
+
+
+def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, subject: str) -> Wait:
+    """Return the wait for a comparison that has found regressions, or could not read the cluster."""
+    # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
+    is_stuck = poll.now - reading.same_result_since >= poll.parameters.stuck_after
+    stop_waiting = skip_workloads_remedy(poll, record)
+    if reading.error:
+        # The API server that does not answer may be the successor's.
+        revert = (revert_commit_remedy(poll),) if record.scope is Scope.CONTROL_PLANE else ()
+        return Wait(
+            "workload",
+            f"{subject} cannot be compared",
+            detail=reading.error,
+            key=record.name,
+            remedies=(connect_cluster_remedy(poll), *revert, stop_waiting),
+            urgent=is_stuck,
+            awaited_description=subject,
+        )
+
+    described = reading.regressions[:MAX_DESCRIBED_REGRESSIONS]
+    first_regression, *further_regressions = described
+    remedies = list(first_regression.remedies)
+    for regression in further_regressions:
+        # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
+        # The other remedies fix its PersistentVolumeClaims.
+        remedies += regression.remedies[1:]
+    remedies += [revert_commit_remedy(poll), stop_waiting, *waiver_remedies(poll, reading.regressions)]
+    reason = "; ".join(regression.text for regression in described)
+    if omitted_count := len(reading.regressions) - len(described):
+        reason += f"; and {omitted_count} more"
+    return Wait(
+        "workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, awaited_description=subject
+    )
+
+
+def waiver_remedies(poll: Poll, regressions: Iterable[Regression]) -> tuple[Remedy, ...]:
+    """Return the remedy that waives these regressions. It starts a new run, because a run never rereads its settings.
+
+    There is none if one of them is a component of the control plane, which a waiver would give up on every machine.
+    """
+    names = [regression.waiver_name for regression in regressions]
+    if any(f"kube-system/{component}" in names for component in (*CONTROL_PLANE_COMPONENTS, "etcd")):
+        return ()
+    waive = Step(waiver_instructions("workload", *names))
+    stop = Step("stop the run", commands.cli(poll, "stop"))
+    return (new_run_remedy(commands.submit(poll), waive, stop, loss=Risk.SAFEGUARDS),)
+
+
+def _passed_records(poll: Poll) -> list[Replacement]:
+    """Return the stored closed records whose successors are still the machines that passed."""
+    if not poll.parameters.compares_workloads:
+        return []
+    started = [record for record in tracked_records(poll).replacements if record.removal_started_at]
+    in_replacement = {name for record in started for name in (record.name, record.successor_name)}
+
+    records = []
+    for record in gate_of(poll.snapshot).records.passed:
+        successor = find_successor(poll, record)
+        if successor is None or is_departing(successor) or successor.name in in_replacement:
+            continue
+        if record.watched_until is None or poll.snapshot.server_time < record.watched_until:
+            records.append(record)
+    return records
+
+
+def watched_records(poll: Poll) -> list[Replacement]:
+    """Return the closed records whose workloads are read. A machine that is down is left to the rules for repairs."""
+    if poll.parameters.repair:
+        return []
+    available_names = {machine.name for machine in poll.snapshot.machines if is_available(machine)}
+    return [record for record in _passed_records(poll) if record.successor_name in available_names]
+
+
+def with_passed_records(poll: Poll, records: ReplacementRecords, closed: Iterable[Replacement]) -> ReplacementRecords:
+    """Return the open `records` together with the last closed ones, and open those again whose successors are broken.
+
+    `closed` are the replacements that have become complete at this poll.
+
+    For example, a container lives for a minute on each new Node. w-4 replaces w-1, passes, and its record moves from
+    `replacements` to `passed`. The container crashes again and again while w-2 is replaced, so the record of w-1 is
+    opened again. From then on it is an ordinary replacement that waits for its workloads, with the same holds and
+    remedies.
+    """
+    now = poll.snapshot.server_time
+    open_names = {record.name for record in records.replacements}
+    reopened = []
+    passed = []
+    for record in _passed_records(poll):
+        reading = latest_reading(poll, record)
+        # A successor with a permit has a record of its own until that permit is revoked.
+        if reading and reading.keeps_failing and record.successor_name not in open_names:
+            reopened.append(replace(record, wait_message=f"the workloads of {record.successor_name} (failing)"))
+        else:
+            passed.append(record)
+
+    for record in closed:
+        if record.passed_at and record.workload_baseline:
+            passed.append(record)
+        elif reading := latest_reading(poll, record):
+            passed.append(replace(record, passed_at=now, restart_counts=reading.restart_counts))
+
+    passed.sort(key=lambda record: (record.passed_at or now, record.name))
+    recent = passed[-WATCHED_SUCCESSORS:]
+    # With a budget above one, a faster pool would otherwise push out the successors of a slower one.
+    for pool in poll.snapshot.pools:
+        if any(machine.outdated_reasons for machine in poll.snapshot.machines_in_pool(pool)):
+            recent += [record for record in passed if find_record_pool(poll, record) == pool][-WATCHED_SUCCESSORS:]
+
+    is_finished = not open_names and not any(machine.outdated_reasons for machine in poll.snapshot.machines)
+    kept = []
+    for record in passed:
+        if record not in recent and not latest_regressions(poll, record):
+            continue
+        until = record.watched_until or (now + WATCH_AFTER_ROLLOUT if is_finished else None)
+        kept.append(replace(record, has_passed_checks=True, watched_until=until, wait_message=""))
+    return replace(records, replacements=(*reopened, *records.replacements), passed=tuple(kept))
+
+
+def second_look_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield a reason to wait unless the successor of a closed record is known to work now."""
+    subject = f"the workloads of {record.successor_name}"
+    reading = latest_reading(poll, record)
+    if reading and reading.error:
+        reason = f"{subject} cannot be read"
+        connect = connect_cluster_remedy(poll)
+        yield Wait("baseline", reason, detail=reading.error, key=record.successor_name, remedies=(connect,))
+    elif reading is None or poll.now - reading.read_at > MAX_READING_AGE:
+        yield Wait("baseline", f"{subject} are being read", key=ROUTINE_WAIT_KEY)
+    elif reading.regressions:  # it ends with the restart, or else the record is opened again
+        yield Wait("workload", reading.regressions[0].text, key=ROUTINE_WAIT_KEY, awaited_description=subject)
