@@ -102,7 +102,7 @@ def schema(
 ) -> None:
     """Print the JSON schema of rollout.yaml (the default) or of `status -o json`."""
     from workflows import site
-    from workflows.live import document
+    from workflows.live.output import document
 
     schema_json = site.schema() if of is Schema.SITE else document.status_json_schema()
     typer.echo(schema_json, nl=False)

@@ -14,7 +14,7 @@ from ci.reference.tags import rule_reference
 from guards.shared.hooks import HOOK_INPUTS
 from workflows import site
 from workflows.cli import app
-from workflows.live import document
+from workflows.live.output import document
 
 END = "<!-- End of the generated part. -->\n"
 """Separates a generated reference from the handwritten sections below it."""

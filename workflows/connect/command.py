@@ -16,7 +16,6 @@ from workflows.terminal.console import (
     print_output,
     print_warnings,
 )
-from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.options import (
     DEFAULT_SITE_FILE,
     ContextOption,
@@ -31,7 +30,7 @@ from workflows.terminal.options import (
     load_site,
 )
 from workflows.terminal.problem import CommandError
-from workflows.terminal.target import build_target
+from workflows.terminal.target import build_target, unused_flag_warnings
 from workflows.yamls.header import was_exported_by_a_program
 
 if TYPE_CHECKING:

@@ -26,39 +26,26 @@ from guards.shared.resources import (
 )
 from workflows import template
 from workflows.doctor.checks import (
-    applied_template,
     argo,
     argo_cd,
     argo_defaults,
-    argo_instance,
     around,
-    connection,
-    context,
     credentials,
-    exempt,
-    feature_gates,
     gate,
-    gate_leftovers,
-    gate_overrides,
     health,
     hooks,
     image,
     installed,
-    last_event,
     pod_security,
     programs,
     protection,
-    protection_prerequisites,
     provider_gaps,
     providers,
-    referenced,
     runs,
-    scheduling,
+    self_managed,
     sync_period,
     trigger,
     unattended,
-    undrained,
-    volumes,
     workloads,
 )
 from workflows.doctor.expected import required_accounts
@@ -106,11 +93,11 @@ def _check_template(facts: DoctorFacts) -> Iterator[ResultRow]:
     except SiteError as error:
         yield failure_row(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
     else:
-        yield from applied_template.check_template(facts, exported)
+        yield from installed.check_template(facts, exported)
 
     config_maps = [*settings.semaphore_manifests(facts.site), *settings.config_maps(facts.site)]
-    yield from applied_template.check_config_maps(facts, config_maps)
-    yield from referenced.check_templates(facts)
+    yield from installed.check_config_maps(facts, config_maps)
+    yield from hooks.check_templates(facts)
 
 
 def _check_gate_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -131,7 +118,7 @@ CHECKS = (
         name="context",
         requirement="every program uses the context that kubectl uses",
         inspect_command="kubectl config get-contexts",
-        evaluate=context.check_context,
+        evaluate=providers.check_context,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -167,7 +154,7 @@ CHECKS = (
             "with `storage`, InPlaceUpdates is a warning"
         ),
         inspect_command=_LIST_DEPLOYMENTS,
-        evaluate=feature_gates.check_feature_gates,
+        evaluate=programs.check_feature_gates,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -191,7 +178,7 @@ CHECKS = (
         name="argo-instance",
         requirement="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
         inspect_command=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
-        evaluate=argo_instance.check_instance_labels,
+        evaluate=argo.check_instance_labels,
     ),
     DoctorCheck(
         name="argo-defaults",
@@ -238,7 +225,7 @@ CHECKS = (
         ),
         inspect_command=f"kubectl get {WORKFLOW_TEMPLATES} -A",
         evaluate=_check_template,
-        evaluate_prerequisite=referenced.check_templates,
+        evaluate_prerequisite=hooks.check_templates,
     ),
     DoctorCheck(
         name="admission-gate",
@@ -266,20 +253,20 @@ CHECKS = (
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=protection.check_protection,
-        evaluate_prerequisite=protection_prerequisites.check_prerequisites,
+        evaluate_prerequisite=protection.check_prerequisites,
         may_fail_during_startup=True,
     ),
     DoctorCheck(
         name="gate-overrides",
         requirement="enforce mode: no override is open",
         inspect_command=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
-        evaluate=gate.for_enforced_clusters(gate_overrides.check_overrides),
+        evaluate=gate.for_enforced_clusters(gate.check_overrides),
     ),
     DoctorCheck(
         name="gate-leftovers",
         requirement="a cluster in watch mode has no binding",
         inspect_command="kubectl get validatingadmissionpolicybindings",
-        evaluate=gate_leftovers.check_leftover_bindings,
+        evaluate=gate.check_leftover_bindings,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -295,14 +282,14 @@ CHECKS = (
         name="exempt",
         requirement="each MachineDeployment under `exempt` exists",
         inspect_command=f"kubectl get {MACHINE_DEPLOYMENTS} -A",
-        evaluate=exempt.check_exempt_pools,
+        evaluate=gate.check_exempt_pools,
         is_prerequisite=True,
     ),
     DoctorCheck(
         name="self-managed",
         requirement="in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
         inspect_command="kubectl describe nodes",
-        evaluate=scheduling.check_self_managed,
+        evaluate=self_managed.check_self_managed,
         is_prerequisite=True,
     ),
     DoctorCheck(
@@ -330,7 +317,7 @@ CHECKS = (
         name="last-event",
         requirement="the latest change of each control plane has started its run",
         inspect_command=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
-        evaluate=last_event.check_last_event,
+        evaluate=trigger.check_last_event,
         may_fail_during_startup=True,
     ),
     DoctorCheck(
@@ -344,13 +331,13 @@ CHECKS = (
         name="connection",
         requirement="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
         inspect_command="kubectl get secrets -A -l capi-rollout/kubeconfigs",
-        evaluate=connection.check_accounts,
+        evaluate=credentials.check_accounts,
     ),
     DoctorCheck(
         name="volumes",
         requirement="`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
         inspect_command="capi-rollout plan",
-        evaluate=volumes.check_volumes,
+        evaluate=workloads.check_volumes,
     ),
     DoctorCheck(
         name="workloads",
@@ -367,7 +354,7 @@ CHECKS = (
             "not apply and databases do not switch over"
         ),
         inspect_command="kubectl get pods -A -o wide",
-        evaluate=undrained.check_applications,
+        evaluate=workloads.check_applications,
     ),
     DoctorCheck(
         name="hooks",

@@ -17,7 +17,7 @@ from workflows.connect.volumes import VolumeSurvey
 from workflows.doctor.access import ClusterAccess
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, ObjectKey
 from workflows.live.checks import CheckEvaluation
-from workflows.live.policy_liveness import PolicyTestResult
+from workflows.live.gate import PolicyTestResult
 from workflows.plan.self_managed import cluster_of_node
 from workflows.plan.undrained import ControlPlaneWorkloads
 from workflows.site import Cluster, Site

@@ -16,9 +16,9 @@ from workflows.terminal.console import (
     print_output,
     print_warnings,
 )
-from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.options import DEFAULT_SITE_FILE, load_site
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import unused_flag_warnings
 
 if TYPE_CHECKING:
     from workflows.exporter.files import Exported

@@ -1,1 +1,5 @@
-"""Operator overrides of the admission gate: `gate open`, `gate close` and `gate skip`."""
+"""The commands with which an operator acts on the gate: `gate open`, `gate close`, `gate skip` and `approve`.
+
+Start with `change`, which polls, asks and writes for the first three. For `gate open`, `opening` decides what is
+admitted, `risks` has the warnings, and `expiry` handles `--for`. `record` and `skipping` build what is written.
+"""

@@ -24,7 +24,7 @@ from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from workflows.gate.opening import OverridePlan
-from workflows.live.policy_liveness import MAX_PROBE_ATTEMPTS
+from workflows.live.gate import MAX_PROBE_ATTEMPTS
 from workflows.manifests.admission.protection_cel import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
 from workflows.terminal.problem import CommandError
 

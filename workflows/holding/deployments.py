@@ -1,4 +1,4 @@
-"""Read a controller's release, flags and ServiceAccount from its Deployment.
+"""Read a controller's release, flags, feature gates and ServiceAccount from its Deployment.
 
 Whether the gate can hold a control plane depends on its provider's release, and on the ServiceAccount with which the
 provider deletes Machines. The same functions also read the settings of Argo's workflow controller.
@@ -16,6 +16,13 @@ from guards.kube.ports import Object
 
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 Version = tuple[int, int, int]
+
+DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+IN_PLACE_FEATURE = "InPlaceUpdates"
+IN_PLACE_DRAIN_WARNING = (
+    "An in-place update drains nothing, so PodDisruptionBudgets do not apply, and a database's primary stops without "
+    "a switchover (docs/storage.md#in-place-updates)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,3 +155,11 @@ def parse_image_version(reference: str) -> Version | None:
 
 def format_version(version: tuple[int, ...]) -> str:
     return ".".join(map(str, version))
+
+
+def has_feature_gate(deployment: Object, feature: str) -> bool:
+    """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
+    arguments: list[str] = []
+    for container in get_list(deployment, "spec", "template", "spec", "containers"):
+        arguments += get_str_list(container, "args")
+    return re.search(rf"--feature-gates[= ]\S*\b{feature}=true", " ".join(arguments)) is not None

@@ -16,7 +16,6 @@ from guards.exits import Exit
 from guards.kube.access import INFRA_GROUP, infrastructure_kind
 from workflows.terminal.confirm import is_interactive
 from workflows.terminal.console import handle_command_errors, print_message, print_warnings
-from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.notes import merge_notes
 from workflows.terminal.options import (
     ARGO_NAMESPACE,
@@ -29,6 +28,7 @@ from workflows.terminal.options import (
     connect_management_cluster,
 )
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import unused_flag_warnings
 
 if TYPE_CHECKING:
     from workflows.init.config_file import CreatedConfig

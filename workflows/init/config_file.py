@@ -9,7 +9,7 @@ from pathlib import Path
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from workflows.doctor import prerequisites, stored_objects
+from workflows.doctor import collect, prerequisites
 from workflows.doctor.checks import sync_period
 from workflows.init import argo, found, management, register, storage, text
 from workflows.init.found import Cluster, Runs
@@ -73,7 +73,7 @@ def create_from_cluster(
 def _upgrade_steps(client: Client, path: Path) -> str:
     """Return instructions for upgrading the controllers that are too old for the new config file, or ""."""
     site = load_site(path)
-    facts = stored_objects.collect_stored_objects(client, site)
+    facts = collect.collect_stored_objects(client, site)
     upgrades = prerequisites.find_unmet_prerequisites(facts).upgrade_messages
     if not upgrades:
         return ""

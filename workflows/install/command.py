@@ -18,7 +18,6 @@ from workflows.terminal.console import (
     print_warnings,
 )
 from workflows.terminal.layout import readable_width
-from workflows.terminal.no_effect import unused_flag_warnings
 from workflows.terminal.notes import merge_notes
 from workflows.terminal.options import (
     DEFAULT_SITE_FILE,
@@ -35,6 +34,7 @@ from workflows.terminal.options import (
     load_site,
 )
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import unused_flag_warnings
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client

@@ -16,8 +16,8 @@ from guards.kube.api.client import Client
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
-from workflows.doctor.checks.sync_period_patches import RECOMMENDED_PERIOD
-from workflows.doctor.stored_objects import collect_stored_objects
+from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
+from workflows.doctor.collect import collect_stored_objects
 from workflows.init import argo, config_file, found, image, register, text
 from workflows.init.storage import WorkloadAccess
 from workflows.install.steps import InstallStep

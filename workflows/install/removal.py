@@ -21,7 +21,7 @@ from workflows.init import management
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import ObjectReference
 from workflows.install.steps import InstallStep
-from workflows.live.run_selection import run_label_selector
+from workflows.live.run import run_label_selector
 from workflows.manifests.admission import crd
 from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster, Site

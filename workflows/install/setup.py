@@ -20,11 +20,10 @@ from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import DoctorCheck, run_checks
 from workflows.doctor.checks.programs import ARGO_RELEASES
 from workflows.doctor.checks.unattended import describe_unreported
-from workflows.doctor.collect import collect_facts
+from workflows.doctor.collect import collect_facts, collect_stored_objects
 from workflows.doctor.expected import expected_namespaces
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity
-from workflows.doctor.stored_objects import collect_stored_objects
 from workflows.doctor.table import merge_across_clusters
 from workflows.holding.deployments import format_version
 from workflows.init import event_bus, management

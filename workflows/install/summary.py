@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from guards.kube.errors import KubeError
-from workflows.doctor.checks.control_plane_gap import find_control_plane_gap
 from workflows.doctor.checks.gate import check_namespace_label
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.site import Cluster
 

@@ -20,16 +20,14 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from guards.shared.naming import KEY_PREFIX
 from workflows.doctor.checks.sync_period import (
-    find_controllers,
-    gated_providers,
-    has_long_sync_period,
-)
-from workflows.doctor.checks.sync_period_patches import (
     RECOMMENDED_PERIOD,
     SYNC_PERIOD_FLAG,
     api_group_of,
     describe_how_to_persist,
+    find_controllers,
     find_operator_owner,
+    gated_providers,
+    has_long_sync_period,
 )
 from workflows.doctor.kinds import DEPLOYMENT, ObjectKey
 from workflows.holding.deployments import find_container

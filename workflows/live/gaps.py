@@ -21,11 +21,10 @@ from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from workflows.holding.deployments import SERVICE_ACCOUNT, find_provider_deployments, read_controller
+from workflows.holding.deployments import DEPLOYMENT, SERVICE_ACCOUNT, find_provider_deployments, read_controller
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
 from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, read_policy
-from workflows.live.feature_gates import DEPLOYMENT
 from workflows.live.gate import exempt_deployment_names, is_gate_active
 
 MACHINE_POOL = "MachinePool"

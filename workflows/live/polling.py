@@ -9,8 +9,10 @@ One poll has three stages:
    the poll goes on without them, and `Situation.read_errors` says so.
 2. In enforce mode, complete the snapshot: test the admission policy with a dry run, mark the pools that it does not
    match (gaps), and add the heartbeats, which are the Leases of the workload cluster's Nodes.
-3. Reconstruct the run state and build the `Poll`. The CLI may start in the middle of a rollout, so it takes from the
-   Lease what the active run remembers, such as since when it has been waiting.
+3. Reconstruct the run's parameters and state, and build the `Poll`. The rules depend on what a run remembers, such as
+   how long it has waited. A run also *pins* each pool: it saves the spec that the pool had at the start, to detect
+   later changes. The CLI may start in the middle of a rollout, so it takes this state from the Lease where possible,
+   and otherwise from the current snapshot. Later polls continue from the CLI's own previous state.
 """
 
 from collections.abc import Sequence
@@ -18,13 +20,16 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from guards.core.lease_state import LeaseState
-from guards.core.model import Snapshot
-from guards.core.poll import Poll
+from guards.core.checkpoint import restore_run_state, with_history
+from guards.core.lease_state import LeaseState, is_run_under_way
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
 from guards.core.requests.stops import stop_binding
 from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.pinning import create_pinned_pool
 from guards.core.run_state import RunState
+from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed
 from guards.kube.fields import get_str, get_time
@@ -32,25 +37,16 @@ from guards.kube.lease.bodies import LEASE_DURATION
 from guards.kube.lease.parsing import parse_lease_state, parse_request_record
 from guards.kube.ports import ManagementCluster
 from guards.kube.rate_limit import INTERACTIVE_RATE, RateLimiter
-from guards.parameters import Parameters
+from guards.parameters import USER_PARAMETER_SPECS, Parameters
 from guards.runner.poller import Poller
 from guards.runner.requests import with_missed_ending
 from guards.shared.naming import lease_name
 from workflows.live.gaps import GapReader, mark_ungated_pools
-from workflows.live.gate import is_gate_active
+from workflows.live.gate import Liveness, PolicyTestResult, check_policy, is_gate_active
 from workflows.live.heartbeats import HeartbeatReader
 from workflows.live.known_waits import with_known_waits
-from workflows.live.mode import DetectedMode
-from workflows.live.policy_liveness import Liveness, PolicyTestResult, check_policy
-from workflows.live.run import Run, parse_run
-from workflows.live.run_selection import run_label_selector, select_current_run
-from workflows.live.run_view import (
-    initial_run_state,
-    merge_run_parameters,
-    with_pinned_pools,
-    with_pinned_templates,
-    with_wait_start_times,
-)
+from workflows.live.mode import FIXED_PARAMETERS, DetectedMode
+from workflows.live.run import Run, parse_run, run_label_selector, select_current_run
 from workflows.live.situation import LeaseHolder, Situation
 
 POLICY_TEST_TTL = timedelta(seconds=30)
@@ -133,14 +129,14 @@ class SituationReader:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
         parameters = self._effective_parameters(run)
         renewed_at = holder.renewed_at if holder else None
-        run_state = self._run_state or initial_run_state(snapshot, lease_state, renewed_at, run)
+        run_state = self._run_state or _initial_run_state(snapshot, lease_state, renewed_at, run)
         # To pin is to record a pool's spec or template, against which the rules detect later changes.
-        run_state = with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
-        run_state = with_pinned_templates(run_state, snapshot, lease_state, run)
+        run_state = _with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
+        run_state = _with_pinned_templates(run_state, snapshot, lease_state, run)
         run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
         stop = stop_binding(self._request_record, run_parameters)
         run_state = replace(run_state, workflow=replace(run_state.workflow, earlier_stop=stop))
-        run_state_with_timers = with_wait_start_times(run_state, lease_state, run)
+        run_state_with_timers = _with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)
         poll = with_known_waits(poll, lease_state, run)
@@ -261,3 +257,134 @@ def _was_run_just_active(now: datetime, holder: LeaseHolder | None, last_run_end
     if holder and holder.renewed_at and now - holder.renewed_at < LEASE_DURATION:
         return True
     return last_run_ended_at is not None and now - last_run_ended_at < LEASE_DURATION
+
+
+def _stored_state_of(run: Run | None, lease_state: LeaseState) -> RunState | None:
+    """Return the run state in the Lease, if it is this run's and the Lease does not record the run's end."""
+    if run is not None and is_run_under_way(lease_state, run.uid):
+        return lease_state.run_state
+    return None
+
+
+def _initial_run_state(
+    snapshot: Snapshot, lease_state: LeaseState, renewed_at: datetime | None, run: Run | None
+) -> RunState:
+    """Return the run state that the active run stored in the Lease.
+
+    If there is none, return a new state that starts at this poll.
+    """
+    stored = _stored_state_of(run, lease_state)
+    if stored is None or renewed_at is None:
+        return with_history(RunState(started_at=snapshot.taken_at), lease_state)
+
+    run_state = restore_run_state(stored, renewed_at, snapshot.taken_at)
+    is_watch_mode = snapshot.gate is None
+    if is_watch_mode:
+        return run_state
+
+    # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
+    # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
+    return replace(run_state, last_clock_jump_at=stored.last_clock_jump_at)
+
+
+def _with_pinned_pools(
+    run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, is_first_poll: bool
+) -> RunState:
+    """Return the run state with each pool pinned to its current spec.
+
+    This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. A pin is updated only
+    once all replicas are Ready. Until then, the added machines may be down.
+
+    At the first poll, every pool without a pin gets one at once. Otherwise a pool that the last run did not cover
+    would appear newly added.
+    """
+    if is_first_poll:
+        fresh_poll = build_poll(RunState(started_at=snapshot.taken_at), snapshot, parameters)
+        # The pins that the run has stored take precedence.
+        return replace(run_state, pinned_pools={**fresh_poll.run_state.pinned_pools, **run_state.pinned_pools})
+
+    pins = dict(run_state.pinned_pools)
+    for pool in snapshot.pools:
+        if _are_all_replicas_ready(pool, snapshot):
+            # An idle pool counts as having had no machine to replace so far.
+            pins[pool.uid] = replace(create_pinned_pool(pool), is_idle=True)
+    return replace(run_state, pinned_pools=pins)
+
+
+def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
+    return sum(map(is_ready, snapshot.machines_in_pool(pool))) == pool.replicas
+
+
+def _with_pinned_templates(
+    run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None
+) -> RunState:
+    """Return the run state, updated with the machine template that each pool had when the active run started.
+
+    If no run has started, the pools' current templates are used.
+    """
+    is_watch_mode = snapshot.gate is None
+    if is_watch_mode:
+        return run_state
+
+    templates = {pool.uid: pool.template_fingerprint for pool in snapshot.pools}
+    stored = _stored_state_of(run, lease_state)
+    if stored and run and run.is_active:
+        for uid, stored_pin in stored.pinned_pools.items():
+            templates[uid] = stored_pin.template_fingerprint
+
+    pins = {}
+    for uid, pin in run_state.pinned_pools.items():
+        template = templates.get(uid, "")  # a deleted pool has none
+        pins[uid] = replace(pin, template_fingerprint=template)
+    return replace(run_state, pinned_pools=pins)
+
+
+def _with_wait_start_times(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
+    """Return the run state with the times since which the active run has been waiting, from the Lease.
+
+    `waiting_since` is the start of the current wait, and `held_since` the start of one that may need an operator.
+    This also copies `repair_target_uids`: the machines that have been unavailable since a repair run began.
+    """
+    stored = _stored_state_of(run, lease_state)
+    if stored is None or run is None or not run.is_active:
+        return replace(run_state, waiting_since=None, held_since=None)
+
+    # Waiting does not count against a timeout. If the run has waited since the last poll, its progress times win.
+    if stored.total_wait_duration != run_state.total_wait_duration:
+        progress_times = {**run_state.last_progress_by_scope, **stored.last_progress_by_scope}
+        run_state = replace(
+            run_state, total_wait_duration=stored.total_wait_duration, last_progress_by_scope=progress_times
+        )
+    return replace(
+        run_state,
+        waiting_since=stored.waiting_since,
+        held_since=stored.held_since,
+        cause_since=stored.cause_since,
+        repair_target_uids=stored.repair_target_uids,
+    )
+
+
+def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
+    """Combine the parameters given to the CLI (`local`) with the arguments of the run's Workflow.
+
+    The run's arguments, such as budgets and timeouts, take precedence where they are set. The Cluster and the scope
+    always come from `local`.
+    """
+    if run is None:
+        return local
+
+    arguments = {}
+    local_fields = {field: getattr(local, field) for field in FIXED_PARAMETERS.values()}
+    for spec in USER_PARAMETER_SPECS:
+        if value := run.parameters.get(spec.name):
+            arguments[spec.name] = value
+        else:
+            local_fields[spec.field_name] = getattr(local, spec.field_name)
+
+    arguments["clusterName"] = local.cluster_name
+    arguments["clusterNamespace"] = local.cluster_namespace
+    arguments["scope"] = local.scope.value
+    try:
+        return read_parameters(arguments).model_copy(update=local_fields)
+    except BadInput:  # the run is from another release
+        return local

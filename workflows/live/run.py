@@ -1,4 +1,4 @@
-"""Parsing of the orchestrator's Workflows into the run details that the CLI shows.
+"""Parse a Cluster's Workflows into runs, and choose the one that the CLI reports on.
 
 `parse_run` is the entry point. A *node* here is Argo's record of a step or a pod in the Workflow's status, and never a
 Kubernetes Node. An active run can stand still in several ways, which `Run` keeps apart:
@@ -11,7 +11,7 @@ Kubernetes Node. An active run can stand still in several ways, which `Run` keep
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -31,6 +31,7 @@ from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.submissions import read_origin
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
+from guards.parameters import Parameters
 from guards.runner.run_result import REPORT_TEMPLATE, read_run_result
 from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
@@ -290,3 +291,25 @@ def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
     for spec_path in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
         for parameter in get_list(workflow, *spec_path, "arguments", "parameters"):
             yield get_str(parameter, "name"), get_str(parameter, "value")
+
+
+def run_label_selector(parameters: Parameters) -> str:
+    """Return the label selector for the Cluster's runs."""
+    return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
+
+
+def select_current_run(runs: Sequence[Run]) -> Run | None:
+    """Return the running run, else the next queued one, else the latest."""
+    active_runs = [run for run in runs if run.is_active]
+    if active_runs:
+        # Prefer a run that has started, then one that is not being stopped, then the oldest.
+        return min(active_runs, key=lambda run: (run.phase == "Pending", bool(run.shutdown_strategy), run.created_at))
+    return select_latest_run(runs)
+
+
+def select_latest_run(runs: Sequence[Run]) -> Run | None:
+    """Return the newest run that did something, or else the newest of all.
+
+    A run that was stopped in the queue or superseded at once would hide how the rollout really ended.
+    """
+    return max(runs, key=lambda run: (not run.is_no_op, run.created_at), default=None)

@@ -1,10 +1,11 @@
-"""Pause and unpause pools, their MachineSets and any Machines that are being updated in place.
+"""Set and remove Cluster API's paused annotation on pools, their MachineSets, and Machines in an in-place update.
 
 `brake` calls `pause_pools`. Pausing a pool does not stop what it has already handed to a MachineSet or a Machine, so
 these objects get the annotation too. If one object cannot be paused, the others still are.
 
-`release` reads the pauses, asks the user, and then removes those that `brake` has set. Somebody may have replaced a
-pause in the meantime, so `remove_pause_annotation` compares the author again.
+`release` undoes only the pauses that `brake` set. To recognize them, `brake` writes the user's name into the value of
+the annotation, which Cluster API ignores. The name is lost if the annotation is removed or overwritten. That can happen
+while `release` asks the user, so `remove_pause_annotation` compares the author again.
 """
 
 import time
@@ -19,17 +20,32 @@ from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes.registry import pool_kind
 from guards.kube.capi.updates import read_in_place_update
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import get_annotation, get_owner, require_str
+from guards.kube.fields import get_annotation, get_dict, get_list, get_owner, get_str, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
 from workflows.live.edit import update_with_retry
-from workflows.pause.annotation import BRAKE_VALUE_PREFIX, add_pause, read_brake_author, with_pause
 from workflows.terminal.person import whoami
 
 CONFIRM_ATTEMPTS = 20
 """How often to check whether the MachineDeployment controller has confirmed a pause."""
 CONFIRM_INTERVAL_SECONDS = 0.5
+
+FIELD_MANAGER = "capi-rollout"
+"""The CLI's field manager name, which the API server derives from the User-Agent.
+
+Flux does not revert fields that this manager owns.
+"""
+BRAKE_VALUE_PREFIX = "capi-rollout brake by "
+"""Prefix of the value that the `brake` command writes to Cluster API's paused annotation.
+
+The user name and the time follow it.
+"""
+BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"
+"""The annotation in which earlier releases recorded who ran `brake`.
+
+Those releases set Cluster API's paused annotation to just "true".
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +78,7 @@ class _Brake:
 
     def pause(self, kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
-        edit = partial(add_pause, value=self.annotation_value)
+        edit = partial(_add_pause, value=self.annotation_value)
         try:
             was_written = update_with_retry(self.cluster, kind, self.namespace, name, edit)
         except NotFound:
@@ -200,9 +216,49 @@ def remove_pause_annotation(cluster: ManagementCluster, namespace: str, pause: P
 
     def remove_pause(resource: Object) -> Object | None:
         if pause.brake_author and read_brake_author(resource) == pause.brake_author:
-            return with_pause(resource, None)
+            return _with_pause(resource, None)
         return None
 
     with suppress(NotFound):
         return update_with_retry(cluster, pause.object_kind, namespace, pause.object_name, remove_pause)
     return False
+
+
+def read_brake_author(resource: Object) -> str:
+    """Return the author and time of the object's `brake` pause.
+
+    Empty if it is not paused, or was paused by something else.
+    """
+    value = get_annotation(resource, PAUSED_ANNOTATION) or ""
+    other_managers = _annotation_managers(resource) - {FIELD_MANAGER}
+    if other_managers:
+        return ""  # another tool has set the annotation too
+    if value.startswith(BRAKE_VALUE_PREFIX):
+        return value.removeprefix(BRAKE_VALUE_PREFIX)
+    # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
+    if value == "true" and get_str(resource, "kind") != MACHINE_SET.name:
+        return get_annotation(resource, BRAKED_ANNOTATION) or ""
+    return ""
+
+
+def _annotation_managers(resource: Object) -> set[str]:
+    """Return the field managers that own the object's paused annotation."""
+    return {
+        get_str(entry, "manager")
+        for entry in get_list(resource, "metadata", "managedFields")
+        if f"f:{PAUSED_ANNOTATION}" in get_dict(entry, "fieldsV1", "f:metadata", "f:annotations")
+    }
+
+
+def _add_pause(resource: Object, value: str) -> Object | None:
+    """Return the paused object, or None if it has a pause already, which must not be overwritten."""
+    if get_annotation(resource, PAUSED_ANNOTATION) is not None:
+        return None
+    return _with_pause(resource, value)
+
+
+def _with_pause(resource: Object, value: str | None) -> Object:
+    """Return the object with this value of the paused annotation. None removes it."""
+    changed = get_dict(resource, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
+    annotations = {key: content for key, content in changed.items() if content is not None}
+    return resource | {"metadata": resource["metadata"] | {"annotations": annotations}}

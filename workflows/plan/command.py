@@ -25,10 +25,9 @@ from workflows.terminal.console import (
     print_output,
     print_warnings,
 )
-from workflows.terminal.helm import HelmOption, find_helm
-from workflows.terminal.no_effect import passed_flags, unused_flag_warnings
-from workflows.terminal.options import ClusterOptions, parameter_flags
+from workflows.terminal.options import ClusterOptions, HelmOption, find_helm, parameter_flags
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import passed_flags, unused_flag_warnings
 
 if TYPE_CHECKING:
     from workflows.live.insight import Insight

@@ -3,11 +3,10 @@
 from collections.abc import Iterator
 
 from guards.shared.rules import PRECONDITION_RULES
-from workflows.live.deadlock_insights import deadlock_notices
-from workflows.live.gate_health import gate_health_notices
-from workflows.live.gate_insights import gate_state_notices
-from workflows.live.idle import pending_work_notices
 from workflows.live.insight import Insight
+from workflows.live.notices.gate import gate_health_notices
+from workflows.live.notices.holds import deadlock_notices, gate_state_notices
+from workflows.live.notices.idle import pending_work_notices
 from workflows.plan.enforced import rollout_start_notice
 from workflows.plan.pending_pools import pools_needing_permits
 from workflows.plan.preview import RunPreview

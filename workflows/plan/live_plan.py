@@ -12,11 +12,11 @@ from guards.core.model import Pool, Snapshot
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from workflows.live.gate_status import build_gate_status
 from workflows.live.insight import Insight, sort_by_severity
+from workflows.live.output.gate_status import build_gate_status
+from workflows.live.output.status_builder import build_status
 from workflows.live.progress import STEADY_PHASES, machine_phase
 from workflows.live.replacements import known_open_replacements
-from workflows.live.status_builder import build_status
 from workflows.plan.commit import PoolReduction
 from workflows.plan.common_fields import (
     NO_DECISION,

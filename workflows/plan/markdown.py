@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
-from workflows.live.screen import LEVEL_MARKS
+from workflows.live.output.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans

@@ -4,9 +4,9 @@ from datetime import datetime
 
 from guards.parameters import Scope
 from workflows.live.base_document import Document
-from workflows.live.document import TimeLeft
-from workflows.live.gate_status import GateStatus
 from workflows.live.insight import Insight
+from workflows.live.output.document import TimeLeft
+from workflows.live.output.gate_status import GateStatus
 
 
 class Going(Document):

@@ -20,7 +20,7 @@ from guards.core.poll import Poll
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
 from guards.storage.unguarded.policy import UNGUARDED_RULE
 from workflows.live.insight import Insight, Level, notice_from_finding
-from workflows.live.volume_questions import unguarded_volume_notice
+from workflows.live.notices.storage import unguarded_volume_notice
 
 
 def unmet_precondition_notices(poll: Poll) -> Iterator[Insight]:

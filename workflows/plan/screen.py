@@ -9,7 +9,7 @@ from textwrap import wrap
 
 from guards.core.wording import format_count
 from guards.shared.text import printable
-from workflows.live.screen import StyledLine, render_notice
+from workflows.live.output.screen import StyledLine, render_notice
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.summaries import (

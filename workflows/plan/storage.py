@@ -15,7 +15,7 @@ from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, StorageEntry, parse_storage
 from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
-from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
+from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
 from workflows.live.insight import Insight, Level
 from workflows.site.storage_expansion import storage_entry_checks
 

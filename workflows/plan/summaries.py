@@ -21,7 +21,7 @@ from datetime import timedelta
 from guards.core.verdict import Decision
 from guards.core.wording import format_count, join_truncated
 from guards.parameters import Scope
-from workflows.live.screen import format_rough_duration
+from workflows.live.output.screen import format_rough_duration
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 
 ON_DELETE = "OnDelete"

@@ -9,8 +9,8 @@ from guards.shared.window_parsing import parse_windows
 from guards.shared.windows import upcoming_occurrences
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
-from workflows.live.screen import format_rough_duration
-from workflows.live.time_left import estimate_time_left
+from workflows.live.output.screen import format_rough_duration
+from workflows.live.progress import estimate_time_left
 from workflows.plan.pending_pools import has_outdated_pools, pools_needing_permits
 from workflows.plan.preview import RunPreview
 

@@ -1,5 +1,6 @@
 """`report`: summarize a finished run. It runs on the user's machine and is read-only.
 
-It reads the Workflow, the Cluster's Lease and Events, and reconstructs when each machine was replaced from the steps'
-events. The result is one document, printed as JSON, text, Markdown or a standalone HTML page.
+Start with `compose`, which reads the Workflow, the Cluster's Lease and Events into the document in `record`. `slots`
+reconstructs when each machine was replaced, and `delays` what cost time in between. `summary` decides what is shown,
+and in which words. `text`, `markdown` and `page` (HTML) only lay that out.
 """

@@ -47,10 +47,9 @@ def report(
     """Summarize a finished run: which machines were replaced, when, and what caused delays."""
     from workflows.live.hook_log import read_hook_log
     from workflows.live.run import parse_run
-    from workflows.report.compose import build_report
+    from workflows.report.compose import NoFinishedRun, build_report, fetch_finished_run
     from workflows.report.markdown import render_markdown
     from workflows.report.page import render_page
-    from workflows.report.remains import NoFinishedRun, fetch_finished_run
     from workflows.report.text import render_text
 
     target = which.resolve_target()

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 
 from guards.shared.text import printable
-from workflows.live.screen import format_rough_duration
+from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Report, Slot
 

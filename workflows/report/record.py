@@ -10,8 +10,8 @@ from pydantic import Field
 from guards.core.history import MachineState
 from guards.core.verdict import Finding
 from workflows.live.base_document import Document
-from workflows.live.document import RunStatus
 from workflows.live.hook_log import HookLog
+from workflows.live.output.document import RunStatus
 
 
 class Span(Document):

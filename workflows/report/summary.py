@@ -28,7 +28,7 @@ from guards.shared.remedies import Risk
 from guards.shared.rules import look_up_rule
 from guards.shared.text import printable, split_clauses
 from workflows.live.hook_log import format_hook_log
-from workflows.live.screen import describe_initiator, format_rough_duration
+from workflows.live.output.screen import describe_initiator, format_rough_duration
 from workflows.report.record import Delay, Mark, Report, Slot
 
 TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")

@@ -11,7 +11,7 @@ from itertools import chain
 
 from guards.core.wording import format_count
 from guards.shared.text import printable
-from workflows.live.screen import format_rough_duration
+from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Mark, Report, Slot
 from workflows.terminal.layout import format_table_rows, wrap_text

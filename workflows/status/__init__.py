@@ -1,5 +1,9 @@
-"""The commands that inspect and control a cluster's rollout, such as `status`, `watch` and `explain`.
+"""The commands that inspect and control a cluster's rollout: `status`, `watch`, `explain`, `runs` and `stop`.
 
-They read the cluster, its Lease and its latest run. In enforce mode they also test that the admission gate works. They
-then print the blocked pools, timings and notices, as JSON or text. `watch` polls until the run ends.
+Start with `command`. They all read the cluster through `workflows.live`, which also has the notices and the screen.
+
+- `watch`: `watching` is the entry point, `show` has the loop, `progress_log` the output without a terminal, and
+  `ending` the summary of a failed run.
+- `explain`: `explain` chooses the advice, `rollout_state` describes the rollout, and `advice_text` lays both out.
+- `status --all`: `fleet`.
 """

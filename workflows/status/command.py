@@ -76,8 +76,8 @@ def status(
     output: Annotated[StatusFormat, typer.Option("-o", "--output", help="Output format.")] = StatusFormat.TABLE,
 ) -> None:
     """Show a rollout's progress: machines being replaced or blocked, the reason, the time left, and any problems."""
-    from workflows.live.status_builder import build_status
-    from workflows.live.volume_questions import unaccounted_volume_notices
+    from workflows.live.notices.storage import unaccounted_volume_notices
+    from workflows.live.output.status_builder import build_status
     from workflows.status.show import print_status
 
     if every:
@@ -156,9 +156,8 @@ def explain(
     """Explain why a rollout is held or stalled, and print the commands to run next."""
     from workflows.live.hook_log import read_hook_log
     from workflows.live.last_failure import last_failure
-    from workflows.live.mutex import read_mutex_notices
-    from workflows.live.storage import missing_copy_notices
-    from workflows.live.volume_questions import blocking_volume_notices
+    from workflows.live.notices.runs import read_mutex_notices
+    from workflows.live.notices.storage import blocking_volume_notices, missing_copy_notices
     from workflows.status.advice_text import render_advice
     from workflows.status.explain import build_advice
 
@@ -229,8 +228,7 @@ def stop(
     In enforce mode each pool stays held until you submit a run, or its machines get a new spec. In watch mode
     Cluster API keeps replacing machines.
     """
-    from workflows.status.after_machine import may_have_machine_to_finish, stop_after_machine
-    from workflows.status.stop import no_active_run_error, stop_now
+    from workflows.status.stop import may_have_machine_to_finish, no_active_run_error, stop_after_machine, stop_now
 
     target = which.resolve_target()
     with which.connect() as client:

@@ -15,10 +15,10 @@ from datetime import datetime, timedelta
 from guards.shared.remedies import Risk
 from guards.shared.resources import MACHINES
 from guards.shared.text import printable
-from workflows.live.document import Status
 from workflows.live.insight import Insight, Level
+from workflows.live.notices.runs import RUN_ENDING_KEY
+from workflows.live.output.document import Status
 from workflows.live.progress import STEADY_PHASES, Delay, Phase
-from workflows.live.unsupervised import RUN_ENDING_KEY
 
 NOTICE_GRACE = timedelta(seconds=30)
 """How long a notice must last before it is printed. A run resolves most sooner, or fails and reports them itself."""

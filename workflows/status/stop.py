@@ -3,6 +3,12 @@
 Ending the active run is not enough to stop a rollout. A queued run would take over, and a repeated event or the
 backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the automatic runs
 in the queue are ended, and the active run is ended last. Runs that people have queued are left alone.
+
+`stop --after-machine` instead annotates the run's Workflow, so that it finishes the current machine and takes no other.
+If no run has begun, as after a plain `stop`, a new run is started with the annotation already set. The image of an
+earlier release would ignore the annotation and replace every machine, so the command refuses unless the Lease shows
+that the image supports it. The evidence is `Situation.request_record`, in which a run notes the rollout that it was
+asked for. If a run has recorded one, its image is recent enough.
 """
 
 from collections.abc import Iterator
@@ -11,24 +17,35 @@ from contextlib import suppress
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.request_record import RequestRecord, with_generation, with_stop
+from guards.core.request_record import RequestRecord, fingerprint, is_request_of_run, with_generation, with_stop
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.exits import Exit
-from guards.kube.access import WORKFLOW
+from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.errors import KubeError, NotFound
+from guards.kube.fields import get_dict, get_label
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
+from guards.parameters import Scope
+from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from guards.shared.text import printable
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
-from workflows.live.next_run import cli_command, continue_command
+from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
+from workflows.live.notices.stopped import (
+    can_finish_machine,
+    finishable_replacements,
+    finishing_run_prefix,
+    list_unfinished_steps,
+    supports_stop_after_machine,
+)
 from workflows.live.run import Run
 from workflows.live.situation import Situation
-from workflows.live.stopped import can_finish_machine, finishable_replacements, list_unfinished_steps
+from workflows.terminal.person import whoami
 from workflows.terminal.problem import CommandError
 
 _MAX_STEP_LENGTH = 500
@@ -42,11 +59,11 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     if situation.active_run is None and not has_work_left(situation.poll):
         return []
 
-    lines = [*record_stop(cluster, situation)]
+    lines = [*_record_stop(cluster, situation)]
     automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
-    lines += stop_queued_runs(cluster, situation, automatic_runs)
+    lines += _stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run:
-        outcome = stop_run(cluster, situation.run_namespace, situation.active_run)
+        outcome = _stop_run(cluster, situation.run_namespace, situation.active_run)
         lines.append(f"{situation.active_run.name} {outcome}")
 
     if unfinished_steps := list_unfinished_steps(situation):
@@ -55,7 +72,7 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     if can_finish_machine(situation) and not situation.manually_queued_runs:
         finish_command = cli_command("stop", situation, "--after-machine")
         lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
-    return [*lines, *advice_after_stop(situation)]
+    return [*lines, *_advice_after_stop(situation)]
 
 
 def no_active_run_error(situation: Situation) -> CommandError:
@@ -63,7 +80,7 @@ def no_active_run_error(situation: Situation) -> CommandError:
     return CommandError(Exit.REFUSED, f"{cluster_name} has no active run. Next: capi-rollout runs")
 
 
-def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
+def _record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
     """Record the stop in the Lease, and yield the lines to print.
 
     A failure is printed instead of raised, so that the caller still ends the runs.
@@ -87,15 +104,15 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
             yield "The stop is recorded, so that neither a repeated event nor the backstop starts a run."
 
 
-def stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
+def _stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
     """Stop these queued runs. Call this before stopping the active run, which would hand them the mutex."""
     for run in runs:
         with suppress(NotFound):
-            outcome = stop_run(cluster, situation.run_namespace, run)
+            outcome = _stop_run(cluster, situation.run_namespace, run)
             yield f"{run.name} {outcome}"
 
 
-def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
+def _stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     """Stop the run as `argo stop` does, and return a description of how it ends.
 
     A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only after it got the
@@ -127,7 +144,7 @@ def stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
 
-def advice_after_stop(situation: Situation) -> Iterator[str]:
+def _advice_after_stop(situation: Situation) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
     for run in situation.manually_queued_runs:
@@ -165,3 +182,117 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     if permits := outstanding_permits(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
         yield gate_close_line
+
+
+def may_have_machine_to_finish(situation: Situation) -> bool:
+    """Return whether a replacement may be in progress. If none is, a plain stop has the same effect.
+
+    Raises CommandError if the gate is not in effect, or if the runs or the Lease could not be read.
+    """
+    if not are_all_pools_gated(situation.poll.snapshot):
+        reason = "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
+        raise _refusal_error(situation, reason)
+    if situation.read_errors:
+        raise _refusal_error(situation, f"could not read {situation.read_errors[0]}")
+    run = _find_finishing_run(situation)
+    if finishable_replacements(situation):
+        return True
+    # A run that is queued behind other clusters has no pod, and would notice the annotation only at its turn.
+    return run is not None and not run.queued_since
+
+
+def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
+    """Ask the active run to stop after its machine, or start a run that only finishes it. Return the lines to print.
+
+    Raises CommandError before anything is changed.
+    """
+    run = _find_finishing_run(situation)
+    if not _can_stop_after_machine(situation, run):
+        reason = "the last run has recorded no request, so its image may be too old, and take every machine"
+        raise _refusal_error(situation, reason)
+    if run is None and (failures := unacknowledged_failures(situation)):
+        raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
+
+    lines = list(_record_stop(cluster, situation))
+    automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
+    lines += _stop_queued_runs(cluster, situation, automatic_runs)
+    if situation.active_run and situation.active_run is not run:
+        outcome = _stop_run(cluster, situation.run_namespace, situation.active_run)
+        lines.append(f"{situation.active_run.name} {outcome}")
+
+    if run:
+        update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, _with_stop_annotation)
+        name = run.name
+    else:
+        name = _start_finishing_run(cluster, situation)
+
+    lines += [
+        f"{name} finishes the current machine, and takes no other. To follow it:",
+        f"  {cli_command('watch', situation)}",
+    ]
+    return [*lines, *_advice_after_stop(situation)]
+
+
+def _find_finishing_run(situation: Situation) -> Run | None:
+    """Return the run that should finish the current machine, or None.
+
+    A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
+    already has the annotation.
+    """
+    for run in (situation.active_run, *situation.queued_runs):
+        if run is None or run.shutdown_strategy:
+            continue
+        has_recorded_request = is_request_of_run(situation.request_record, run.uid)
+        has_begun = has_recorded_request or situation.lease_state.saved_by_run_uid == run.uid
+        if has_begun or run.stops_after_machine:
+            return run
+    return None
+
+
+def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
+    """Return whether the image of this run, or else of a new one, is known to obey the annotation."""
+    if run is None:
+        return supports_stop_after_machine(situation)
+    return run.stops_after_machine or is_request_of_run(situation.request_record, run.uid)
+
+
+def _refusal_error(situation: Situation, reason: str) -> CommandError:
+    cluster_name = situation.poll.snapshot.cluster.name
+    can_stop_now = situation.active_run and not situation.active_run.shutdown_strategy
+    command = cli_command("stop" if can_stop_now else "explain", situation)
+    message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
+    return CommandError(Exit.REFUSED, message)
+
+
+def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:
+    """Start a run that only finishes the current machine, and return its name."""
+    snapshot = situation.poll.snapshot
+    request = situation.request_record.request
+    # The name is not left to the API server, because the annotation must hold it from the start.
+    name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
+
+    # Repeat the arguments of the last request, but cover every pool that a run can supervise.
+    scope = Scope.WORKERS if snapshot.control_plane_kind_error else Scope.ALL
+    arguments = dict(request.submission.arguments) if request else {}
+    arguments["clusterName"] = snapshot.cluster.name
+    arguments["clusterNamespace"] = snapshot.cluster.namespace
+    arguments["scope"] = scope.value
+
+    template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.run_namespace, WORKFLOW_TEMPLATE)
+    instance_id = get_label(template, INSTANCE_LABEL)
+    workflow = build_run_workflow({"name": name}, situation.run_namespace, arguments, instance_id)
+    workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
+    cluster.create(WORKFLOW, situation.run_namespace, _with_stop_annotation(workflow))
+    return name
+
+
+def _with_stop_annotation(workflow: Object) -> Object:
+    """Return the Workflow with the stop annotation, and without `spec.suspend`.
+
+    A suspended Workflow starts no hook, so it could not finish the machine. Removing the field grants no approval.
+    """
+    metadata = dict(workflow["metadata"])
+    annotations = get_dict(workflow, "metadata", "annotations")
+    metadata["annotations"] = annotations | {STOP_AFTER_MACHINE: metadata["name"]}
+    spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
+    return workflow | {"metadata": metadata, "spec": spec}

@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from guards.core.verdict import Result
-    from workflows.live.document import Status
     from workflows.live.hook_log import LogSource
+    from workflows.live.output.document import Status
     from workflows.live.polling import SituationReader
     from workflows.live.situation import Situation
 
@@ -35,8 +35,7 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 
     `on_poll` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
-    from workflows.status.follow import follow_run
-    from workflows.status.show import make_json_printer, status_display
+    from workflows.status.show import follow_run, make_json_printer, status_display
 
     last_situation: Situation | None = None
 
@@ -67,7 +66,7 @@ def _failure_lines(client: "LogSource", result: "Result", situation: "Situation"
     from guards.core.undone import with_unfinished_steps
     from workflows.live.hook_log import read_hook_log
     from workflows.live.next_run import cli_command
-    from workflows.live.stopped import list_unfinished_steps, remedies_after_stop
+    from workflows.live.notices.stopped import list_unfinished_steps, remedies_after_stop
     from workflows.status.ending import format_run_failure
 
     explain_command = cli_command("explain", situation)

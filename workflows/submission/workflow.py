@@ -19,8 +19,7 @@ from guards.runner.follower import WorkflowFollower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
 from guards.shared.resources import WORKFLOWS
-from workflows.live.run import parse_run
-from workflows.live.run_selection import run_label_selector
+from workflows.live.run import parse_run, run_label_selector
 from workflows.submission.backend import ArgoBackend
 from workflows.terminal.person import whoami
 from workflows.terminal.problem import CommandError

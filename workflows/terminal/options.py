@@ -6,6 +6,7 @@ not repeat the shared flags. The imports inside functions keep the start of the 
 
 import inspect
 import shlex
+import shutil
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
@@ -82,6 +83,8 @@ _DEFAULT_DESCRIPTIONS = {
     "clusterNamespace": "from the config file, else default",
     "maxRemediations": f"{DEFAULT_REMEDIATIONS} if remediation is enabled, else 0",
 }
+
+HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,3 +282,14 @@ def parse_timeout(text: str) -> timedelta:
         return parse_duration(text)
     except ValueError as error:
         raise CommandError(Exit.USAGE, f"--timeout: {error}") from error
+
+
+def find_helm(is_enabled: bool) -> str | None:
+    """Return the path of helm, or None if charts are not to be rendered. Raises `CommandError`."""
+    if not is_enabled:
+        return None
+    path = shutil.which("helm")
+    if path is None:
+        advice = "install it, or run the command without --helm"
+        raise CommandError(Exit.USAGE, f"--helm: helm is not on PATH. Next: {advice}")
+    return path

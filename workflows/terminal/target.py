@@ -1,15 +1,19 @@
-"""Resolve the cluster and the parameters of a run against the config file. Shared by the CLI and the Python API."""
+"""Resolve the cluster and the parameters of a run against the config file. Shared by the CLI and the Python API.
 
+A flag that a command accepts but cannot use, such as `--repair` in watch mode, gets a warning. It is not an error,
+because a script may pass the same flags for every cluster.
+"""
+
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.parameters import Parameters
+from guards.parameters import USER_PARAMETER_SPECS, Parameters, Scope
 from guards.shared.naming import ARGO_NAMESPACE as ARGO_NAMESPACE
 from guards.shared.naming import RUN_DEADLINE
 from guards.shared.text import did_you_mean
-from workflows.terminal.no_effect import unused_parameter_warnings
 from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:
@@ -77,14 +81,14 @@ def build_target(
     unlisted_warning = _unlisted_cluster_warning(site, cluster_name)
     if site is None or namespace != site.argo.namespace:
         # The config file does not describe this installation, so it is unknown (None) whether its runs remediate.
-        flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=None))
+        flag_warnings = tuple(_unused_parameter_warnings(parameters, arguments, remediates=None))
         return Target(
             parameters, arguments, namespace, unlisted_cluster_warning=unlisted_warning, flag_warnings=flag_warnings
         )
 
     is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, cluster_name)
     remediates = _remediates(site, parameters, site_defaults | arguments) if is_listed else None
-    flag_warnings = tuple(unused_parameter_warnings(parameters, arguments, remediates=remediates))
+    flag_warnings = tuple(_unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
         parameters,
         arguments,
@@ -161,3 +165,49 @@ def parse_run_parameters(arguments: dict[str, str], hints: ErrorHints = CLI_HINT
         return read_parameters(arguments)
     except BadInput as error:
         raise CommandError(error.exit, f"{error}. Next: {hints.invalid_parameters_hint}") from error
+
+
+def unused_flag_warnings(reason: str, **flags: object) -> list[str]:
+    """Return a warning for each flag that has a value. `reason` completes "--flag has no effect"."""
+    return [f"--{name.replace('_', '-')} has no effect {reason}" for name, value in flags.items() if value]
+
+
+def passed_flags(arguments: Mapping[str, str]) -> dict[str, bool]:
+    """Return whether each run parameter was passed, by its name in snake case."""
+    return {spec.field_name: spec.name in arguments for spec in USER_PARAMETER_SPECS}
+
+
+def _unused_parameter_warnings(
+    parameters: Parameters, arguments: Mapping[str, str], *, remediates: bool | None
+) -> Iterator[str]:
+    """Yield a warning for each of the `arguments` that the run's other parameters leave without effect.
+
+    `remediates` says whether remediation is on. It is None if no config file describes the cluster. The cluster's
+    mode is then unknown too, so the warnings that depend on either are left out.
+    """
+    is_passed = passed_flags(arguments)
+
+    def warn_if_passed(reason: str, *fields: str) -> list[str]:
+        return unused_flag_warnings(reason, **{field: is_passed[field] for field in fields})
+
+    if not parameters.covers(Scope.WORKERS):
+        yield from warn_if_passed("on how long a run of only the control plane may take", "workers_timeout")
+    if not parameters.covers(Scope.CONTROL_PLANE):
+        yield from warn_if_passed("on how long a run of only the workers may take", "control_plane_timeout")
+        yield from warn_if_passed("on a run of only the workers", "allow_two_control_planes")
+
+    if parameters.acknowledges:
+        passed_no_acknowledge = arguments.get("acknowledge") == "false"
+        yield from unused_flag_warnings("beside --repair or --machine", no_acknowledge=passed_no_acknowledge)
+    if not parameters.repair_machines:
+        yield from unused_flag_warnings("without a name", machine=is_passed["repair_machines"])
+
+    if remediates is None:
+        return
+    if not parameters.enforce:
+        yield from warn_if_passed("in watch mode", "repair_after", "repair")
+        yield from unused_flag_warnings("in watch mode", machine=parameters.repair_machines)
+    if not remediates:
+        yield from warn_if_passed("while remediation is off", "remediate", "reboot_mode")
+        if not parameters.reboot_freed:
+            yield from warn_if_passed("without remediation or hosts.rebootFreed", "allow_talos_admin")

@@ -11,7 +11,7 @@ import typer
 
 from guards.exits import Exit
 from workflows.terminal.console import handle_command_errors, print_message
-from workflows.terminal.helm import HelmOption, find_helm
+from workflows.terminal.options import HelmOption, find_helm
 from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 from workflows.verify import shell

@@ -17,7 +17,7 @@ from tests.support.rollouts.harness import CP, W
 from tests.support.status.world import parameters, reader
 from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 from workflows.live.mode import DetectedMode
-from workflows.live.waits import build_wait_warning
+from workflows.live.notices.holds import build_wait_warning
 from workflows.plan.ahead import preview_run
 from workflows.plan.live_plan import build_live_plan
 

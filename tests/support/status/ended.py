@@ -16,9 +16,8 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from guards.steps import Environment, run_step
 from tests.support.driver import Killed, retried, run_in_order
 from tests.support.status.world import RUN, Person, attempts, node, parameters, put, reader, run, world
-from workflows.report.compose import build_report
+from workflows.report.compose import FinishedRunData, build_report
 from workflows.report.record import Report
-from workflows.report.remains import FinishedRunData
 
 
 def ended(scenario: str, folder: Path, queued: float = 0, **arguments: str) -> Person:

@@ -9,8 +9,8 @@ from tests.support.cli.enforced import FIRST, Enforced
 from tests.support.cli.guarded import apply, supervise
 from tests.support.simulator import permit_edits
 from tests.support.status.world import RUN, parameters, run
+from workflows.live.polling import merge_run_parameters
 from workflows.live.run import parse_run
-from workflows.live.run_view import merge_run_parameters
 
 pytestmark = pytest.mark.thorough
 

@@ -15,8 +15,8 @@ from tests.support.simulator import permit_edits
 from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN
 from tests.workflows.cli.test_fleet import configure, states
-from workflows.live.document import Status
-from workflows.status.follow import describe_changes
+from workflows.live.output.document import Status
+from workflows.status.show import describe_changes
 
 pytestmark = pytest.mark.thorough
 

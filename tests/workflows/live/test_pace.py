@@ -35,11 +35,11 @@ from workflows.live.progress import (
     PoolTimings,
     Source,
     classify_delay,
+    estimate_time_left,
     machine_phase,
     measure_timings,
     phase_started_at,
 )
-from workflows.live.time_left import estimate_time_left
 
 MINUTE = timedelta(minutes=1)
 NEW = [machine(f"w-{n}", created_at=after(60 * n), ready_since=after(60 * (n + 6))) for n in (-32, -22, -12)]

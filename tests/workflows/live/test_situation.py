@@ -16,10 +16,10 @@ from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
-from workflows.live.insights import collect_notices
+from workflows.live.notices.collect import collect_notices
+from workflows.live.output.status_builder import build_status
 from workflows.live.polling import SituationReader
 from workflows.live.run import parse_run
-from workflows.live.status_builder import build_status
 from workflows.status.advice_text import explain_situation
 
 

@@ -11,7 +11,7 @@ from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level
-from workflows.live.insights import collect_notices
+from workflows.live.notices.collect import collect_notices
 from workflows.plan.ahead import preview_run
 from workflows.plan.concerns import collect_plan_notices
 from workflows.plan.preview import RunPreview

@@ -14,8 +14,7 @@ from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.trees import CLUSTER, newer
 from workflows import template
 from workflows.live.mode import DetectedMode
-from workflows.live.progress import PoolTimings, Source
-from workflows.live.time_left import estimate_time_left
+from workflows.live.progress import PoolTimings, Source, estimate_time_left
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import of_files
 from workflows.plan.live_plan import build_live_plan

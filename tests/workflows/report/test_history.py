@@ -19,9 +19,8 @@ from tests.support.driver import Killed
 from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person, parameters, reader, world
 from workflows.live.run import parse_run
-from workflows.report.compose import build_report
+from workflows.report.compose import FinishedRunData, build_report, fetch_finished_run
 from workflows.report.record import Report
-from workflows.report.remains import FinishedRunData, fetch_finished_run
 from workflows.report.slots import build_slots
 from workflows.status.runs import list_runs
 

@@ -21,11 +21,10 @@ from guards.kube.access import EVENT, LEASE
 from guards.kube.errors import Forbidden
 from tests.support.status.ended import ended
 from tests.support.status.world import RUN, Person, node, put, reader, run, world
-from workflows.report.compose import build_report
+from workflows.report.compose import FinishedRunData, NoFinishedRun, build_report, fetch_finished_run
 from workflows.report.markdown import render_markdown
 from workflows.report.page import render_page
 from workflows.report.record import Report, Slot
-from workflows.report.remains import FinishedRunData, NoFinishedRun, fetch_finished_run
 from workflows.report.slots import build_slots
 from workflows.report.text import render_text
 

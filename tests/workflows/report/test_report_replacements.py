@@ -13,7 +13,7 @@ from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.core.builders import after
 from tests.support.status.ended import finish
 from tests.workflows.report.test_history import later, rolling, stored
-from workflows.report.replacements import reconstruct_replacements
+from workflows.report.compose import reconstruct_replacements
 from workflows.report.text import render_text
 
 OPENED = ReplacementChanged(after(1), True, "w-1", "workers/w", "permit")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.status.world import reader, world
-from workflows.live.status_builder import build_status
+from workflows.live.output.status_builder import build_status
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
 from workflows.rehearse.site_blueprint import blueprint_from_site

@@ -13,9 +13,9 @@ from guards.kube.errors import Forbidden
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, node, put, reader, run, world
-from workflows.live.document import Status
-from workflows.live.status_builder import build_status
-from workflows.status.follow import describe_changes, follow_run
+from workflows.live.output.document import Status
+from workflows.live.output.status_builder import build_status
+from workflows.status.show import describe_changes, follow_run
 from workflows.status.watching import watch_run
 from workflows.terminal.console import StreamFormat
 

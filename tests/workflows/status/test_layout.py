@@ -7,7 +7,7 @@ from rich.console import Console
 from rich.text import Text
 
 from tests.support.status.world import reader, world
-from workflows.live.status_builder import build_status
+from workflows.live.output.status_builder import build_status
 from workflows.status.show import status_display
 from workflows.terminal.console import print_message
 from workflows.terminal.layout import format_table_rows

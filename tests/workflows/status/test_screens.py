@@ -19,9 +19,9 @@ from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
 from workflows.live.insight import cluster_command
-from workflows.live.screen import render_status
+from workflows.live.output.screen import render_status
+from workflows.live.output.status_builder import build_status, sort_versions
 from workflows.live.situation import Situation
-from workflows.live.status_builder import build_status, sort_versions
 from workflows.status.advice_text import explain_situation
 
 GOLDEN = Path(__file__).parent / "golden"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.verify.trees import written
-from workflows.terminal.helm import find_helm
+from workflows.terminal.options import find_helm
 from workflows.terminal.problem import CommandError
 from workflows.verify import helm_template
 from workflows.verify.chart_inputs import ChartRelease

@@ -1,20 +1,27 @@
 """Check that a workflow controller picks up the runs: by its namespace, and by its instance ID.
 
 A cluster can have several Argo controllers. Each may be restricted to one namespace, and handles only the Workflows
-that are labelled with its instance ID. If none is responsible for a run, the run never starts and reports no error.
+that are labelled with its instance ID. If none is responsible for a run, the run never starts and reports no error. So
+everything that starts runs must carry the configured ID too.
 """
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
-from guards.kube.access import WORKFLOW
+from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe_object, get_int
+from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list
 from guards.kube.ports import Object
+from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
+from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import check_release, find_deployments
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
+from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import CONFIG_MAP
-from workflows.doctor.rows import ResultRow, Severity, failure_row, warning_row
+from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
+from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
+from workflows.manifests.metadata import BACKSTOP_NAME
+from workflows.submission.workflow import APPLY_COMMAND
 
 EXPORT_COMMAND = "capi-rollout export"
 
@@ -48,7 +55,7 @@ def _check_responsible(deployments: list[Object], served_version: str) -> list[R
 def _report_no_controller(facts: DoctorFacts) -> ResultRow:
     """Return the failure that says why each running controller ignores the runs."""
     argo = facts.site.argo
-    run_settings = f"argo.namespace {argo.namespace} and {describe_instance(argo.instance_id, 'argo.instanceID')}"
+    run_settings = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
     reasons = [
         f"{describe_object(deployment)} {_why_it_ignores_runs(facts, deployment)}"
         for deployment in find_deployments(facts, CONTROLLER_IMAGE)
@@ -98,9 +105,57 @@ def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
     instance_id = _read_controller(facts, deployment).instance_id
     configured_id = argo.instance_id or ""
     if instance_id != configured_id:
-        return f"has {describe_instance(instance_id, 'instanceID')}"
+        return f"has {_describe_instance(instance_id, 'instanceID')}"
     return ""
 
 
-def describe_instance(instance_id: str | None, key: str) -> str:
+def _describe_instance(instance_id: str | None, key: str) -> str:
     return f"{key} {instance_id}" if instance_id else f"no {key}"
+
+
+class _WorkflowSource(NamedTuple):
+    """An applied object from which Workflows are started."""
+
+    owner: Object
+    manifest: Object
+    """The manifest that carries the instance ID: the owner itself, or the Workflow inside a Sensor's trigger."""
+    apply_command: str
+
+
+def check_instance_labels(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check that the applied WorkflowTemplate, Sensors and CronWorkflow carry the configured Argo instance ID."""
+    configured = facts.site.argo.instance_id
+    configured_text = _describe_instance(configured, "argo.instanceID")
+    sources = list(_find_workflow_sources(facts))
+    mismatches = []
+    for source in sources:
+        applied = get_label(source.manifest, INSTANCE_LABEL)
+        if applied != configured:
+            applied_text = _describe_instance(applied, "instance ID")
+            message = f"{describe_object(source.owner)} has {applied_text}, rollout.yaml {configured_text}"
+            mismatches.append(failure_row(message, f"{EXPORT_COMMAND} && {source.apply_command}"))
+
+    yield from dict.fromkeys(mismatches)  # the triggers of one Sensor give the same row
+    if sources and not mismatches:
+        yield good(configured_text)
+
+
+def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
+    """Yield the applied WorkflowTemplate, each trigger of a Sensor, and the backstop's CronWorkflow."""
+    site = facts.site
+    if template := facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE):
+        yield _WorkflowSource(owner=template, manifest=template, apply_command=APPLY_COMMAND)
+
+    if site.events.enabled:
+        sensor_names = [name for kind, name in trigger_objects(site) if kind is SENSOR]
+        for name in sensor_names:
+            sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
+            for trigger in get_list(sensor, "spec", "triggers"):
+                yield _WorkflowSource(
+                    owner=sensor,
+                    manifest=get_dict(trigger, "template", "k8s", "source", "resource"),
+                    apply_command=APPLY_MANAGEMENT_OVERLAY,
+                )
+
+    if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)):
+        yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)

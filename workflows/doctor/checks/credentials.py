@@ -1,4 +1,4 @@
-"""Check the Talos credentials with which runs reboot machines and hosts."""
+"""Check the credentials with which runs reach a workload cluster: its talosconfig for reboots, and its accounts."""
 
 import base64
 from collections.abc import Iterator
@@ -11,9 +11,10 @@ from guards.parameters import Parameters
 from guards.shared.naming import TALOS_FOLDER, talosconfig_key
 from guards.talos.ports import BadCredential
 from guards.talos.talosconfig import validate_talosconfig
+from workflows.doctor.access import ClusterAccess
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import SECRET
-from workflows.doctor.rows import ResultRow, failure_row, good
+from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.site import Cluster
 
 
@@ -57,3 +58,31 @@ def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object
     if problem:
         return failure_row(f"{key}: {problem}", renew_command)
     return good(f"{key}, valid until {login.credential.not_after:%Y-%m-%d}")
+
+
+def check_accounts(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Report whether each cluster is connected, and whether each of its accounts works."""
+    rows: list[ResultRow] = []
+    for access in facts.cluster_access:
+        rows += _check_cluster(access, enforced=facts.site.enforces(access.cluster))
+    yield from rows or [good("not needed: no cluster is enforced or connected")]
+
+
+def _check_cluster(access: ClusterAccess, *, enforced: bool) -> Iterator[ResultRow]:
+    """Yield a warning if an enforced cluster is not known to be connected, and then a row for each account."""
+    cluster = f"{access.cluster.namespace}/{access.cluster.name}"
+    connect = f"capi-rollout connect --cluster {cluster}"
+
+    if enforced and access.read_error:
+        yield warning_row(f"could not be checked: {access.read_error}").for_cluster(cluster)
+    elif enforced and not access.is_connected:
+        yield warning_row(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
+
+    for review in access.account_reviews:
+        subject = f"{cluster}: the account in Secret {review.account.kubeconfig_secret_name}"
+        if review.unusable_reason:
+            yield failure_row(f"{subject} {review.unusable_reason}", connect)
+        elif review.read_error:
+            yield warning_row(f"{subject} could not be reviewed from this machine: {review.read_error}")
+        else:
+            yield good(f"{subject} has the rights that it needs")

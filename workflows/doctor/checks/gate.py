@@ -1,27 +1,35 @@
-"""Check that the admission gate is in effect for each cluster in enforce mode.
+"""Check that the admission gate is in effect exactly where rollout.yaml says.
 
 The gate has three parts: an admission policy for each namespace, and a binding and a RolloutPermit for each Cluster.
 Their existence does not prove that it works, so `doctor` also sends a probe: a dry-run write that the policy must
 reject.
+
+Exempt pools and open overrides need no permit. A cluster that has left enforce mode must have no binding.
 """
 
 from collections.abc import Callable, Iterator
 
+from guards.core.permits import Override
 from guards.flags import BadInput
-from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import MACHINE, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import read_installed_parameters
 from guards.kube.errors import KubeError, NotServed
-from guards.kube.fields import describe_object, get_label
+from guards.kube.fields import describe_object, get_int, get_label, get_str
+from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
+from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
-from workflows.doctor.checks.control_plane_gap import find_control_plane_gap
-from workflows.doctor.checks.exempt import check_policy_exemptions
+from guards.shared.resources import MACHINE_DEPLOYMENTS
+from guards.shared.text import did_you_mean
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, NAMESPACE, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.evidence import GateGap
-from workflows.live.policy_liveness import Liveness
+from workflows.holding.policy import read_policy
+from workflows.live.gate import Liveness
+from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
 from workflows.submission.workflow import APPLY_COMMAND
@@ -29,6 +37,8 @@ from workflows.submission.workflow import APPLY_COMMAND
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
 
 ClusterCheck = Callable[[DoctorFacts, Cluster], Iterator[ResultRow]]
+
+_SINGLE_USE_OVERRIDE_KINDS = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}
 
 
 def for_enforced_clusters(*checks: ClusterCheck) -> Callable[[DoctorFacts], Iterator[ResultRow]]:
@@ -61,7 +71,7 @@ def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     else:
         for subject in missing:
             yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)
-        yield from check_policy_exemptions(facts, cluster)
+        yield from _check_policy_exemptions(facts, cluster)
 
 
 def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -129,3 +139,117 @@ def _permit_install_command(facts: DoctorFacts, cluster: Cluster) -> str:
         return "" if _get_permit(facts, cluster) else APPLY_MANAGEMENT_OVERLAY
     except NotServed:
         return _APPLY_CRD
+
+
+def check_exempt_pools(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Warn if the config file exempts a MachineDeployment from the gate, but none has that name.
+
+    The pool that the user meant to exempt would still need permits.
+    """
+    clusters = [cluster for cluster in facts.site.clusters if cluster.exempt.keys]
+    if not clusters:
+        yield good("not needed: no pool is exempt")
+    for cluster in clusters:
+        warnings = list(_warn_of_missing_pools(facts, cluster))
+        yield from warnings
+        if not warnings:
+            yield good(f"{cluster.namespace}/{cluster.name}: not gated: {', '.join(cluster.exempt.keys)}")
+
+
+def _warn_of_missing_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Yield a warning for each exempt name that matches none of the cluster's MachineDeployments."""
+    if not cluster.exempt.machine_deployments:
+        return  # `doctor` lists MachineDeployments only where a check needs them
+
+    pool_names = []
+    for pool in facts.list_objects(MACHINE_DEPLOYMENT, cluster.namespace):
+        if get_str(pool, "spec", "clusterName") == cluster.name:
+            pool_names.append(get_str(pool, "metadata", "name"))
+
+    for name in cluster.exempt.machine_deployments:
+        if name not in pool_names:
+            message = (
+                f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, pool_names)}"
+            )
+            yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
+
+
+def _check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Check that the installed admission policy and the config file exempt the same pools.
+
+    If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
+    """
+    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
+    if not policy:
+        return
+
+    exempt_in_policy = set(read_policy(policy, cluster.name).exempt_pool_keys)
+    fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
+    mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
+    for pool_key in sorted(mismatched_pools):
+        pool = f"{pool_key} of {cluster.namespace}/{cluster.name}"
+        if pool_key in exempt_in_policy:
+            yield failure_row(f"the applied policy exempts {pool}, but the config file does not", fix)
+        else:
+            yield failure_row(f"the applied policy holds the exempt pool {pool}", fix)
+
+
+def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Fail for each override from `gate open` that can still admit a removal."""
+    close = cli_hint("gate close", cluster.name, cluster.namespace)
+    rows = []
+    permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) or {}
+    for override in parse_gate(permit).overrides:
+        if _is_in_effect(facts, cluster, override):
+            target = f"{override.kind} {override.name}"
+            message = f"{target} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
+            rows.append(failure_row(message, close))
+    yield from rows
+    if not rows:
+        yield good(f"{cluster.namespace}/{cluster.name}: none is open")
+
+
+def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> bool:
+    """Return whether an operator's override of the gate is still in effect.
+
+    An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
+    MachineSet's generation differs from the one recorded in the override. Any override ends at its expiry.
+    """
+    if override.expires_at and override.expires_at <= facts.now:
+        return False
+
+    kind = _SINGLE_USE_OVERRIDE_KINDS.get(override.kind)
+    if kind is None:
+        return True  # an override of a whole pool or Cluster is not used up by a removal
+    for target in facts.list_objects(kind, cluster.namespace):
+        if get_str(target, "metadata", "name") != override.name:
+            continue
+        if get_str(target, "metadata", "deletionTimestamp"):
+            continue
+        generation = get_int(target, "metadata", "generation")
+        return override.generation is None or override.generation == generation
+    return False
+
+
+def check_leftover_bindings(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check that no cluster in watch mode has a leftover admission policy binding.
+
+    The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
+    """
+    cluster_by_binding = {}
+    for cluster in facts.site.clusters:
+        if not facts.site.enforces(cluster):
+            cluster_by_binding[binding_name(cluster.namespace, cluster.name)] = cluster
+            cluster_by_binding[protection.binding_name(cluster.namespace, cluster.name)] = cluster
+    try:
+        leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, ALL_NAMESPACES, name)]
+    except NotServed:
+        leftover_bindings = []  # this Kubernetes is too old to have bindings
+
+    for name in leftover_bindings:
+        cluster = cluster_by_binding[name]
+        subject = f"{cluster.namespace}/{cluster.name}"
+        message = f"{subject} is in watch mode but still has a binding; deleting it releases all held pools"
+        yield failure_row(message, f"kubectl delete {BINDING.name.lower()} {name}")
+    if not leftover_bindings:
+        yield good("no watch-mode cluster has a binding")

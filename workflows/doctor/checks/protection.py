@@ -1,27 +1,34 @@
-"""The `doctor` checks for `protect: true`, the setting that blocks the deletion of pools.
+"""Check `protect`, the setting that blocks the deletion of pools.
 
-They verify that its admission policies are installed as generated and are enforced. They also verify that a whole
-Cluster can still be deleted.
+Its admission policies must be installed as generated, and enforced. No setting of the cluster may bypass them or
+conflict with them, and it must still be possible to delete a whole Cluster.
 """
 
 from collections.abc import Iterator
 
-from guards.kube.access import ROLLOUT_PERMIT
-from guards.kube.fields import get_annotation, get_label
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, ROLLOUT_PERMIT, Kind
+from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_selector, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
+from guards.shared.resources import MACHINE_HEALTH_CHECKS
 from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.checks.protection_prerequisites import check_prerequisites
+from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.live.policy_liveness import Liveness, PolicyTestResult
-from workflows.manifests.admission import objects
+from workflows.holding.deployments import read_flag, read_service_account
+from workflows.holding.evidence import EXPORT_HINT
+from workflows.live.gate import Liveness, PolicyTestResult
+from workflows.manifests.admission import deletion, objects
+from workflows.manifests.admission.protection import CORE_ACCOUNT
 from workflows.manifests.admission.protection_cel import BUDGET_LABEL, EXEMPT_ANNOTATION
-from workflows.site import Cluster
+from workflows.site import Cluster, strict
+from workflows.verify.objects import AUTOSCALER_PREFIX
 
 EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
+
+_POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
 def check_protection(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -85,3 +92,97 @@ def _protect_settings(permit: Object) -> list[str | None]:
         get_annotation(permit, EXEMPT_ANNOTATION),
         get_annotation(permit, HELD_POOLS_ANNOTATION),
     ]
+
+
+def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check the parts that do not need the policies to be installed yet."""
+    site = facts.site
+    for cluster in site.clusters:
+        yield from _check_deletion_annotation(facts, cluster)
+        yield from _check_held_pools(facts, cluster)
+    if any(map(site.protects, site.clusters)):
+        yield from _check_core_controller(facts)
+
+
+def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
+    if not facts.site.is_strict(cluster):
+        return
+    live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
+    if not live_cluster:
+        return
+
+    # The annotation takes effect only if its value is the Cluster's UID.
+    annotation = deletion.ALLOW_DELETION_ANNOTATION
+    if get_annotation(live_cluster, annotation) == get_str(live_cluster, "metadata", "uid"):
+        message = f"{describe_object(live_cluster)} has the annotation {annotation}, so it can be deleted"
+        undo = f"kubectl -n {cluster.namespace} annotate {CLUSTER.resource} {cluster.name} {annotation}-"
+        yield failure_row(message, undo)
+
+
+def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Warn if an autoscaler or a MachineHealthCheck acts on a pool whose scale-downs `protect: strict` holds."""
+    held = strict.held_pools(facts.site, cluster)
+    if not held:
+        return
+
+    pools = _cluster_objects(facts, cluster, MACHINE_DEPLOYMENT)
+    health_checks = _cluster_objects(facts, cluster, MACHINE_HEALTH_CHECK)
+    machines = _cluster_objects(facts, cluster, MACHINE)
+
+    for pool in pools:
+        name = get_str(pool, "metadata", "name")
+        if name not in held:
+            continue
+        if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
+            subject = describe_object(pool)
+            message = f"{subject} is autoscaled, but protect: strict holds each scale-down until a run permits it"
+            yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
+
+        for health_check in _health_checks_selecting(pool, machines, health_checks):
+            subject = describe_object(health_check)
+            message = f"{subject} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
+            yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
+
+
+def _cluster_objects(facts: DoctorFacts, cluster: Cluster, kind: Kind) -> list[Object]:
+    resources = facts.list_objects(kind, cluster.namespace)
+    return [resource for resource in resources if get_str(resource, "spec", "clusterName") == cluster.name]
+
+
+def _health_checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
+    """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
+    name = get_str(pool, "metadata", "name")
+    pool_machines = [machine for machine in machines if get_label(machine, _POOL_LABEL) == name]
+    label_sets = [get_dict(machine, "metadata", "labels") for machine in pool_machines]
+    label_sets.append(get_dict(pool, "spec", "template", "metadata", "labels"))
+
+    for health_check in health_checks:
+        selector = get_selector(health_check, "spec", "selector")
+        if any(selector.matches(labels) for labels in label_sets):
+            yield health_check
+
+
+def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check that Cluster API's core controller runs as the user whom `protect` still allows to delete pools."""
+    configured = facts.site.cluster_api_user
+    expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"
+    deployments = find_deployments(facts, CAPI_IMAGE)
+    if not deployments:
+        yield warning_row(f"no Deployment runs {CAPI_IMAGE}; a Cluster can be deleted only if it runs as {expected}")
+
+    for deployment in deployments:
+        subject = describe_object(deployment)
+        user = f"system:serviceaccount:{read_service_account(deployment).replace('/', ':')}"
+        if read_flag(deployment, "kubeconfig", image=CAPI_IMAGE):
+            yield warning_row(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
+        elif not _may_delete_pools(user, configured):
+            message = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
+            yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")
+
+
+def _may_delete_pools(user: str, configured_user: str | None) -> bool:
+    """Return whether `protect` admits the user. By default it admits the core's account in any namespace."""
+    if configured_user:
+        return user == configured_user
+    return user.endswith(f":{CORE_ACCOUNT}")

@@ -1,4 +1,4 @@
-"""Checks that each cluster's control-plane provider is the configured one, and that talosctl suits the providers.
+"""Check that the context leads to the management cluster that rollout.yaml describes: its Clusters and providers.
 
 An `Adapter` describes one supported kind of control plane. A cluster with any other kind must be configured with
 `OTHER_PROVIDER`, and only its workers are rolled out.
@@ -26,6 +26,20 @@ from workflows.holding.evidence import EXPORT_HINT
 from workflows.site import Cluster
 
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
+
+
+def check_context(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check that all files in $KUBECONFIG set the same current context.
+
+    If they differ, kubectl follows the first file, but Python's official client follows the last.
+    """
+    if facts.overridden_contexts:
+        other_context = facts.overridden_contexts[-1]
+        yield failure_row(
+            f"kubectl uses {facts.context_name}; other programs may use {other_context}: $KUBECONFIG has both"
+        )
+    else:
+        yield good(facts.context_name)
 
 
 def check_clusters(facts: DoctorFacts) -> Iterator[ResultRow]:

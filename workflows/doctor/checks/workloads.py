@@ -1,19 +1,29 @@
-"""Suggest `preconditions.workloads`, and check that the applied CRD can store what it records.
+"""Check that a replacement looks after the applications on a Node, and their volumes.
 
-With that key, a run stores each Node's baseline in the RolloutPermit. The API server drops the fields that a CRD does
-not declare, so the CRD of an earlier release would lose the baseline.
+With `preconditions.workloads`, a run stores each Node's baseline in the RolloutPermit. The API server drops the fields
+that a CRD does not declare, so the CRD of an earlier release would lose the baseline.
+
+Sidero Labs' Talos provider removes control-plane machines without draining them. PodDisruptionBudgets do not protect
+the applications on those Nodes, and a database's primary stops without a switchover.
+
+A volume is accounted for if `storage` or `volumes` says what protects its data during a replacement. A cluster's survey
+lists the other volumes as questions, each with the config lines that would answer it.
 """
 
 from collections.abc import Iterator
 
 from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
+from workflows.connect.detect import local_claims_note
+from workflows.connect.volumes import VolumeSurvey
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CRD
-from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
 from workflows.manifests.admission import crd, objects
+from workflows.plan.undrained import DRAIN_HOOK_DOCS, ControlPlaneWorkloads
+from workflows.site import Cluster, Site
 
-ENABLE_WORKLOADS_ADVICE = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
+_ENABLE_WORKLOADS_ADVICE = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
 _APPLY_CRD = f"capi-rollout export && kubectl apply -f overlay/management/capi-rollout/{objects.CRD_FILE}"
 
 
@@ -29,7 +39,7 @@ def check_workload_comparison(facts: DoctorFacts) -> Iterator[ResultRow]:
     else:
         effect = "a new Node that is Ready lets the rollout continue, even if its pods fail"
         yield warning_row(
-            f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", ENABLE_WORKLOADS_ADVICE
+            f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", _ENABLE_WORKLOADS_ADVICE
         )
 
 
@@ -65,3 +75,56 @@ def _field_paths(schema: Object, parent: str = "") -> Iterator[str]:
     for name, field in get_dict(schema, "properties").items():
         yield f"{parent}.{name}"
         yield from _field_paths(field, f"{parent}.{name}")
+
+
+def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Yield a row for each cluster whose control plane has Sidero Labs' Talos provider."""
+    if not facts.undrained_workloads:
+        yield good("not needed: no control plane has Sidero Labs' Talos provider")
+    for cluster in facts.site.clusters:
+        name = f"{cluster.namespace}/{cluster.name}"
+        if name in facts.undrained_workloads:
+            yield _check_cluster(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
+
+
+def _check_cluster(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:
+    """Return the result for one cluster. If its pods could not be read, advise how to give runs access to them."""
+    if not undrained.warning_message:
+        return good("the control-plane Nodes are tainted, and run no application")
+    if not undrained.read_error:
+        return warning_row(undrained.warning_message, f"move the applications to workers,\nor follow {DRAIN_HOOK_DOCS}")
+
+    # The pods could not be read.
+    if not site.enforces(cluster):
+        # No command would clear this warning, because `connect` grants no access to pods in watch mode.
+        return good("not enabled: its pods are not read in watch mode")
+    if not (site.preconditions.workloads or site.preconditions.local_volumes):  # either grants access to pods
+        return warning_row(undrained.warning_message, _ENABLE_WORKLOADS_ADVICE)
+    return warning_row(undrained.warning_message, f"capi-rollout connect --cluster {cluster.namespace}/{cluster.name}")
+
+
+def check_volumes(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Report each cluster's unaccounted volumes, or the error if its volumes could not be read."""
+    for cluster, survey in facts.volume_surveys.items():
+        if isinstance(survey, str):
+            message = f"{cluster}: its volumes could not be read from this machine: {survey}"
+            yield warning_row(message, f"capi-rollout drill --cluster {cluster}")
+        else:
+            yield from _report_survey(cluster, survey)
+    if not facts.volume_surveys:
+        yield good("not enabled: runs read no volumes without enforce and preconditions.allVolumes")
+
+
+def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
+    """Yield a row for each open question. It is a failure if those volumes would hold a rollout, else a warning."""
+    for question in survey.questions:
+        alternatives = ";\nor ".join(remedy.text for remedy in question.remedies)
+        severity = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
+        fix = f"{alternatives};\nthen run `capi-rollout install`"
+        yield ResultRow(severity, f"{cluster}: {question.message}", fix)
+    if survey.local_volume_claims:
+        yield warning_row(f"{cluster}: {local_claims_note(survey.local_volume_claims, held=True)}")
+
+    is_empty = survey == VolumeSurvey()
+    if is_empty:
+        yield good(f"{cluster}: every bound volume is accounted for")

@@ -1,0 +1,259 @@
+"""The notices of enforce mode: why the gate holds each pool, and which machine goes next.
+
+The CLI computes the same plan as a run: one `PoolGatePlan` for each pool with pending removals. `report_gate_state`
+words that plan as findings, and this module decides which of them to show, and at which level. Only the active run's
+scope is planned, because a run for the workers grants no permit to the control plane.
+
+Most waits end by themselves, as a soak time does, and are plain notes. Waits have no timeout, though, so a health check
+that keeps failing would hold the rollout forever. Such a wait becomes a warning with remedies.
+
+In a *deadlock*, a rule holds the next machine, and nothing in progress could end that hold. An active run reports a
+deadlock itself. Without one, the CLI predicts it by applying the same rules.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from guards.core.explain.gate_summary import report_gate_state
+from guards.core.explain.overdue import remedies_for_wait
+from guards.core.explain.remedies import offered_repair_runs, suggest_remedies
+from guards.core.explain.unused_permits import unused_permit_findings
+from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
+from guards.core.gate.conditions.preconditions import is_precondition_wait
+from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.poll import Poll, is_available
+from guards.core.rollout.rules.idle import STEP_IS_IDLE
+from guards.core.rollout.rules.requirements import EXEMPT_REMEDY
+from guards.core.rollout.rules.waiting import maintenance_waits
+from guards.core.rollout.tracking.attention import overdue_waits
+from guards.core.verdict import Finding, Wait
+from guards.core.wording import join_truncated
+from guards.shared.remedies import inspection_remedy
+from guards.shared.rules import look_up_rule
+from workflows.live.gate import Admission, admission_state, is_gate_active
+from workflows.live.insight import Insight, Level, cluster_command, format_subject_and_cause, notice_from_finding
+from workflows.live.next_run import cli_command, predict_refusals, with_acknowledge_flag
+from workflows.live.notices.gate import expired_permit_notices, override_notices
+from workflows.live.notices.idle import awaits_a_run
+from workflows.live.notices.suspended import delayed_work_notices, released_semaphore_notices
+from workflows.live.situation import Situation
+
+_RULES_WITH_OWN_NOTICE = ("override", "replacement", "suspended")
+
+_MAX_NAMES_IN_HEADLINE = 2
+
+
+def gate_state_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield the notices that show which pools the gate blocks and why, and which machine is removed next."""
+    # After a failed run, the `submit` commands in the remedies need `--acknowledge`.
+    poll = with_acknowledge_flag(situation, situation.poll_with_run_scope)
+    yield from override_notices(poll)
+    if is_gate_active(poll.snapshot):
+        yield from _active_gate_notices(situation, poll)
+
+
+def _active_gate_notices(situation: Situation, poll: Poll) -> Iterator[Insight]:
+    """Yield the notices of an active gate: first about each pool's next removal, then about the whole cluster."""
+    yield from delayed_work_notices(situation)
+    pool_plans = plan(poll)
+    # A deadlock has its own notice. The remaining findings begin with one for each pool.
+    gate_findings = [finding for finding in report_gate_state(poll) if finding.rule != "deadlock"]
+    pool_plan_findings = gate_findings[: len(pool_plans)]
+    other_findings = gate_findings[len(pool_plans) :]
+    if situation.active_run is None:
+        yield from expired_permit_notices(poll)
+    for pool_plan, finding in zip(pool_plans, pool_plan_findings, strict=False):
+        yield from _pool_plan_notices(situation, poll, pool_plan, finding)
+
+    cluster_findings = _findings_to_show(situation, poll, other_findings)
+    cluster_findings += _unreported_preconditions(poll, pool_plans)
+    for finding in cluster_findings:
+        yield _finding_notice(situation, finding)
+    yield from released_semaphore_notices(situation)
+
+
+def _pool_plan_notices(
+    situation: Situation, poll: Poll, pool_plan: PoolGatePlan, finding: Finding
+) -> Iterator[Insight]:
+    """Yield which machine of the pool goes next, or why the pool is held."""
+    if finding.rule == "suspended":  # it has its own notice
+        return
+    if finding.rule == "strategy":
+        yield from _strategy_notices(poll, pool_plan, finding)
+    elif pool_plan.allowed_removals:
+        if situation.active_run:  # without a run, no machine goes next
+            yield _finding_notice(situation, finding)
+    elif admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD:
+        yield _finding_notice(situation, finding)
+
+
+def _findings_to_show(situation: Situation, poll: Poll, candidates: list[Finding]) -> list[Finding]:
+    """Return the findings that no other notice repeats, and whose advice is safe to follow."""
+    shown = [finding for finding in candidates if finding.rule not in _RULES_WITH_OWN_NOTICE]
+    if situation.active_run is None and outstanding_permits(poll.snapshot):
+        # An earlier run has left a permit behind. Nothing checks that the removal is still safe, so omit the advice
+        # on how to make the controller use the permit.
+        shown = [finding for finding in shown if finding not in set(unused_permit_findings(poll))]
+    if any(finding.rule == "delete-machine" for finding in shown) and offered_repair_runs(poll):
+        # A repair run is on offer, and putting the delete-machine annotation on another Machine could get it refused.
+        shown = [finding for finding in shown if finding.rule != "delete-machine"]
+    return shown
+
+
+def _unreported_preconditions(poll: Poll, pool_plans: Iterable[PoolGatePlan]) -> list[Finding]:
+    """Return the unmet preconditions that are not among the waits of any pool.
+
+    A pool's plan may show only a hold, although the cause of that hold is a precondition that the run has found unmet.
+    """
+    pool_waits: set[Wait] = set()
+    for pool_plan in pool_plans:
+        pool_waits.update(pool_plan.waits)
+    return [wait.finding for wait in poll.run_state.waits if is_precondition_wait(wait) and wait not in pool_waits]
+
+
+def _finding_notice(situation: Situation, finding: Finding) -> Insight:
+    """Convert a finding to a warning if its rule or its wait needs attention, and otherwise to a note."""
+    if warning := build_wait_warning(situation.poll_with_run_scope, finding):
+        return warning
+    rule = look_up_rule(finding.rule)
+    if not rule.is_warning:
+        return notice_from_finding(Level.INFO, finding)
+    if rule.headline:
+        return notice_from_finding(Level.WARNING, finding, headline=rule.headline)
+    return notice_from_finding(Level.WARNING, finding)
+
+
+def _strategy_notices(poll: Poll, pool_plan: PoolGatePlan, finding: Finding) -> Iterator[Insight]:
+    """Warn that runs skip a pool because its rollout strategy is unsupported.
+
+    Once no other pool is left to roll out, `status` shows a preflight failure instead of this warning.
+    """
+    if pool_plan.pool in poll.skipped_pools:
+        impact = "A run rolls out the other pools, then fails."
+        yield notice_from_finding(
+            Level.WARNING,
+            replace(finding, remedies=(*finding.remedies, EXEMPT_REMEDY)),
+            impact=impact,
+            details=(format_subject_and_cause(finding), impact),
+        )
+
+
+def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
+    """Return a warning if the finding is about a wait that is urgent or has lasted too long, otherwise None."""
+    reported_waits = [wait for wait in poll.run_state.waits if _reports_wait(finding, wait)]
+    wait = next(filter(_can_get_warning, reported_waits), None)
+    if wait is None or not _needs_attention(poll, wait):
+        return None
+
+    finding = replace(finding, remedies=remedies_for_wait(poll, wait))
+    if is_precondition_wait(wait):
+        headline = f"A precondition holds the rollout: {wait.rule}"
+        return notice_from_finding(Level.WARNING, finding, headline=headline)
+
+    impact = "A run waits without a timeout."
+    held_since = poll.run_state.held_since
+    return notice_from_finding(Level.WARNING, finding, since=held_since, impact=impact, headline=_headline(wait))
+
+
+def _headline(wait: Wait) -> str:
+    if wait.rule == "window":
+        return "A hook uses up the maintenance windows"
+    return look_up_rule(wait.rule).headline
+
+
+def _needs_attention(poll: Poll, wait: Wait) -> bool:
+    return (
+        wait.urgent
+        or is_heartbeat_failure(wait)
+        or wait in overdue_waits(poll)
+        or _is_failing_after_new_commit(poll, wait)
+    )
+
+
+def _is_failing_after_new_commit(poll: Poll, wait: Wait) -> bool:
+    """Return whether a check is failing, and a later commit has outdated the successor of an open replacement.
+
+    The commit is probably a fix or a revert, so its author is shown the remedies before the wait becomes overdue.
+    """
+    if not is_failing_check(wait):
+        return False
+    for record in open_replacements(poll):
+        successor = find_successor(poll, record)
+        if successor and successor.outdated_reasons:
+            return True
+    return False
+
+
+def _reports_wait(finding: Finding, wait: Wait) -> bool:
+    return (wait.rule, wait.pool, wait.key) == (finding.rule, finding.subject, finding.key)
+
+
+def _can_get_warning(wait: Wait) -> bool:
+    # Waiting for a window is normal. It is urgent if a machine's before hooks have used up the previous window.
+    if wait.rule == "window" and wait.urgent:
+        return True
+    return look_up_rule(wait.rule).has_wait_notice or is_precondition_wait(wait) or is_heartbeat_failure(wait)
+
+
+def deadlock_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn of the deadlock that the active run reports, or that a new run would."""
+    poll = situation.poll
+    reported_deadlocks = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
+    if reported_deadlocks:
+        reason = reported_deadlocks[0].reason
+    elif situation.active_run is None and _would_deadlock(situation):
+        reason = "nothing is in progress that could end its hold"
+    else:
+        return
+
+    offered_remedies = list(suggest_remedies(situation.poll_with_run_scope, active=bool(situation.active_run)))
+    for wait in reported_deadlocks:
+        offered_remedies += wait.remedies
+    if not offered_remedies:
+        offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
+
+    headline_suffix = format_unavailable_suffix(poll) or " and needs an operator"
+    yield Insight(
+        level=Level.WARNING,
+        rule="deadlock",
+        what=f"The rollout is deadlocked: {reason}",
+        impact="Waiting does not end this. To list the remedies:",
+        commands=(cli_command("explain", situation),),
+        headline=f"The rollout is deadlocked{headline_suffix}",
+        remedies=tuple(offered_remedies),
+        avoid=("Do not wait for it to end by itself.",),
+    )
+
+
+def _would_deadlock(situation: Situation) -> bool:
+    """Return whether a new run would pass preflight, and then have nothing to permit or to wait for."""
+    poll = situation.poll
+    for pool in poll.snapshot.pools:
+        if pool.spec_changed_at and poll.snapshot.server_time - pool.spec_changed_at < STEP_IS_IDLE.min_duration:
+            return False  # its controller may not have reacted yet
+
+    if not awaits_a_run(situation) or can_progress(poll):
+        return False
+    if any(maintenance_waits(poll, scope) for scope in poll.scopes):
+        return False
+    would_be_idle = any(STEP_IS_IDLE.find_groups(poll))
+    return would_be_idle and not predict_refusals(situation)
+
+
+def can_progress(poll: Poll) -> bool:
+    """Return whether a run would permit a removal, at once or after a wait."""
+    return any(pool_plan.allowed_removals or pool_plan.waits for pool_plan in plan(poll))
+
+
+def format_unavailable_suffix(poll: Poll) -> str:
+    """Return the end of a headline that names the unavailable machines, or "" if there is none."""
+    staying = [machine for machine in poll.snapshot.machines if machine.deleting_since is None]
+    down = [machine.name for machine in staying if not is_available(machine)]
+    if not down:
+        return ""
+    verb = "is" if len(down) == 1 else "are"
+    return f", and {join_truncated(down, _MAX_NAMES_IN_HEADLINE)} {verb} not available"

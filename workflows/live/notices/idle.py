@@ -1,0 +1,222 @@
+"""The notices about work that is pending while no run is active: a removal that the gate holds, or an open replacement.
+
+If a run ends between a machine's removal and its successor's last hook or check, the replacement stays open. The first
+of these cases that applies decides its notice:
+
+1. A new Machine waits for a host, and the old machine's host may still need the reboot that lets Sidero wipe it.
+2. The pool has no soak time, check or hook, so the replacement needs no run.
+3. Only a run or `gate skip` can close it. The notice offers both, and a retry if the successor seems faulty.
+
+What the last run knew comes from the run state that it saved in the Lease.
+"""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
+from guards.core.freed import FreedHost
+from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.replacements.baselines import (
+    needs_workload_comparison,
+    revert_commit_remedy,
+    skip_workloads_remedy,
+)
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.gate.replacements.records import needs_run_to_complete
+from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.rollout.rules.outlook import scope_for_next_run
+from guards.core.verdict import Wait
+from guards.core.wording import join_truncated
+from guards.parameters import Scope
+from guards.shared.remedies import Purpose, Remedy, suggest_rerun
+from guards.shared.text import split_clauses
+from workflows.live.gate import Admission, admission_state, are_all_pools_gated
+from workflows.live.insight import Insight, Level
+from workflows.live.last_failure import can_submit
+from workflows.live.next_run import submit_command, unacknowledged_failures
+from workflows.live.notices.quorum import lost_quorum_notices
+from workflows.live.notices.retries import has_reverted_successor, retry_remedies
+from workflows.live.replacements import describe_replacement, known_open_replacements
+from workflows.live.situation import Situation
+
+
+def pending_work_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield the removals and the open replacements that wait for a run, and advise one unless it would be refused."""
+    if situation.active_run:
+        return
+
+    submit_remedies: tuple[Remedy, ...] = ()
+    if awaits_a_run(situation) and can_submit(situation):
+        submit_remedies = _start_remedies(situation)
+
+    held_plans = _held_plans(situation.poll)
+    if held_plans and submit_remedies:
+        yield _held_rollout_notice(held_plans, submit_remedies)
+        submit_remedies = ()  # the same run closes the replacements
+    for record in known_open_replacements(situation):
+        if record.removal_started_at:
+            yield _open_replacement_notice(situation, record, submit_remedies)
+
+
+def _held_plans(poll: Poll) -> list[PoolGatePlan]:
+    """Return the pending removals of each pool that the gate is blocking now."""
+    return [pool_plan for pool_plan in plan(poll) if admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD]
+
+
+def _held_rollout_notice(held_plans: list[PoolGatePlan], submit_remedies: tuple[Remedy, ...]) -> Insight:
+    pool_names = join_truncated(pool_plan.pool.name for pool_plan in held_plans)
+    message = f"The rollout of {pool_names} is held: no run is active"
+    details = [message]
+    next_removals = [pool_plan.allowed_removals[0] for pool_plan in held_plans if pool_plan.allowed_removals]
+    if next_removals:
+        impact = f"{next_removals[0]} goes next, once a run permits it."
+        details.append(impact)
+    else:
+        impact = "Nothing is removed until a run permits it."
+    return Insight(level=Level.WARNING, what=message, impact=impact, remedies=submit_remedies, details=tuple(details))
+
+
+def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
+    """Return the remedy that submits the next run."""
+    text = "acknowledge the failure and start a run" if unacknowledged_failures(situation) else "start a run"
+    for record in known_open_replacements(situation):
+        successor = find_successor(situation.poll, record)
+        # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
+        # do that, so the remedy says so.
+        has_pending_hooks = bool(record.departures_awaiting_hooks)
+        if successor and successor.outdated_reasons and has_pending_hooks:
+            text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
+            break
+    command = submit_command(situation, scope_for_next_run(situation.poll))
+    return (suggest_rerun(command, text),)
+
+
+def awaits_a_run(situation: Situation) -> bool:
+    """Return whether a removal or an open replacement waits for a run."""
+    poll = situation.poll
+    if not are_all_pools_gated(poll.snapshot):
+        return False
+    for record in known_open_replacements(situation):
+        if not record.removal_started_at:
+            continue  # its permit is unused, so no machine has left
+        # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
+        if needs_run_to_complete(poll, record) or not situation.mode.has_template:
+            return True
+    return bool(_held_plans(poll))
+
+
+def _open_replacement_notice(
+    situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
+) -> Insight:
+    """Return the notice for an open replacement.
+
+    `submit_remedies` holds the remedy that submits a run. It is empty if this notice should not advise a run.
+    """
+    poll = situation.poll
+    message = describe_replacement(replacement)
+    if host := _awaited_host(situation, replacement):
+        reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
+        quorum = ", and that etcd has its quorum without it" if host.scope is Scope.CONTROL_PLANE else ""
+        caution = f"Before you reset that host yourself, check that its data exists elsewhere{quorum}."
+        return Insight(
+            level=Level.WARNING,
+            rule="freed-host",
+            what=message,
+            impact=f"{reboot} {caution}",
+            remedies=submit_remedies,
+            details=(message, reboot, caution),
+        )
+
+    if situation.mode.has_template and not needs_run_to_complete(poll, replacement):
+        impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
+        return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
+    return _awaiting_run_notice(situation, replacement, submit_remedies)
+
+
+def _awaited_host(situation: Situation, replacement: Replacement) -> FreedHost | None:
+    """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
+    run_state = situation.lease_state.run_state
+    if not (run_state and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
+        return None
+
+    hosts = run_state.freed_hosts.values()
+    return next(
+        (host for host in hosts if host.machine_name in (replacement.removed_machine_name, replacement.name)), None
+    )
+
+
+def _awaiting_run_notice(
+    situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
+) -> Insight:
+    """Return the warning for a replacement that only a run, or `gate skip`, can close."""
+    last_wait_sentences = _describe_last_wait(situation, replacement)
+    workload_wait = _last_workload_wait(situation, replacement)
+    workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
+    workload_remedies = _inspect_or_revert_remedies(situation, workload_wait) if workload_wait else []
+    if has_reverted_successor(situation.poll, replacement):
+        workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
+    submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
+    skip_offer = _offer_to_skip(situation, replacement)
+
+    # A retry that finishes a revert has its own notice, in `unfinished_revert_notices`.
+    retries = [retry for retry in retry_remedies(situation, replacement) if not retry.finishes_a_revert]
+    return Insight(
+        level=Level.WARNING,
+        rule="replacement",
+        what=describe_replacement(replacement),
+        impact=" ".join(
+            ("No run is active, and a run closes it only after that.", *last_wait_sentences, *skip_offer.cautions)
+        ),
+        commands=(*submit_commands, *skip_offer.commands),
+        headline="A replacement is still open, and no run is active",
+        details=(describe_replacement(replacement), *last_wait_sentences, *workload_details),
+        remedies=(*workload_remedies, *submit_remedies, *retries, *skip_offer.remedies),
+    )
+
+
+class _SkipOffer(NamedTuple):
+    """The ways to close a replacement without a run."""
+
+    remedies: tuple[Remedy, ...] = ()
+    commands: tuple[str, ...] = ()
+    """The commands of the one remedy that the notice suggests next."""
+    cautions: tuple[str, ...] = ()
+
+
+def _offer_to_skip(situation: Situation, replacement: Replacement) -> _SkipOffer:
+    """Return the ways to skip what the replacement waits for. None is offered while etcd has lost its quorum."""
+    if any(lost_quorum_notices(situation)):
+        return _SkipOffer()
+    remedies = skip_or_close_remedies(situation.poll, replacement)
+    if not remedies:
+        return _SkipOffer()
+    if replacement.awaits_only_workloads:
+        return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, replacement).commands)
+
+    close_remedy = remedies[-1]  # the partial skips come before it
+    caution = f"Closing it by hand discards {replacement.skip_warning_message}."
+    return _SkipOffer(remedies, close_remedy.commands, (caution,))
+
+
+def _describe_last_wait(situation: Situation, replacement: Replacement) -> list[str]:
+    """Return a sentence on what the last run waited for, if that differs from the current wait."""
+    stored = find_stored_record(situation.poll, replacement)
+    if stored and stored.available_at and stored.wait_message != replacement.wait_message:
+        return [f"The last run waited for {stored.wait_message}."]
+    return []
+
+
+def _inspect_or_revert_remedies(situation: Situation, wait: Wait) -> list[Remedy]:
+    revert = revert_commit_remedy(situation.poll)
+    return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == revert]
+
+
+def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait | None:
+    """Return what the last run reported about the replacement's workloads, if they did not work."""
+    run_state = situation.lease_state.run_state
+    if run_state is None or not needs_workload_comparison(situation.poll, replacement):
+        return None
+    waits = [wait for wait in run_state.waits if wait.rule == "workload" and wait.key == replacement.name]
+    return run_state.broken_workloads.get(replacement.successor_name) or next(iter(waits), None)

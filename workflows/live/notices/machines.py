@@ -1,0 +1,221 @@
+"""The notices about a machine or a pool that makes no progress.
+
+A machine can be slow, stuck in its deletion, or down with data. A pool can be unhealthy, blocked or paused.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.explain.deletions import deletion_findings
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.commands import describe_machines, kubectl
+from guards.core.gate.conditions.maintenance import machines_in_maintenance
+from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import is_available
+from guards.core.rollout.tracking.completion import is_outdated, pool_blocked_reason
+from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
+from guards.core.verdict import Finding
+from guards.core.wording import names_with_verb
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.remedies import Remedy, inspection_remedy
+from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.next_run import cli_command, unacknowledged_failures
+from workflows.live.notices.stopped import stop_notices
+from workflows.live.progress import (
+    STEADY_PHASES,
+    Delay,
+    Phase,
+    classify_delay,
+    machine_phase,
+    phase_started_at,
+    typical_phase_duration,
+)
+from workflows.live.replacements import describe_machine_state, is_waiting_for_freed_host
+from workflows.live.situation import Situation
+
+SETTLE_TIME = timedelta(minutes=1)
+"""How long after a change of a machine's Ready condition `status` waits before it reports a blocked control plane.
+
+The Talos provider can take up to 30 s to find a new etcd member after its Node is Ready, which is no cause for alarm.
+"""
+
+
+def find_blocked_deletions(situation: Situation) -> list[Finding]:
+    """Return the findings about Machine deletions that an operator can do something about."""
+    return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
+
+
+def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
+    for finding in find_blocked_deletions(situation):
+        impact = "The rollout cannot continue until that is resolved."
+        avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
+        if not finding.gist:
+            yield notice_from_finding(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,))
+            continue
+
+        # A finding has a gist if its full text soon goes out of date. Such a text makes a poor headline.
+        machines_by_name = {machine.name: machine for machine in situation.poll.snapshot.machines}
+        yield notice_from_finding(
+            Level.WARNING,
+            finding,
+            machine=finding.machine,
+            impact=impact,
+            avoid=(avoid,),
+            headline=f"The deletion of {finding.machine} does not end",
+            since=machines_by_name[finding.machine].deleting_since,
+        )
+
+
+def last_copy_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn of the machines that are down and may hold the last copy of some data.
+
+    A run removes such a machine only if the operator names it.
+    """
+    down_machines = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
+    if down_machines and not situation.active_run:
+        yield Insight(
+            level=Level.WARNING,
+            rule="repair",
+            what=f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
+            impact="No run removes such a machine unless you name it.",
+            commands=(cli_command("explain", situation),),
+            remedies=suggest_remedies(situation.poll),
+        )
+
+
+def late_machine_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield a warning for each machine that is much slower than usual or has stalled."""
+    already_reported = _machines_with_other_notices(situation)
+
+    for pool in situation.poll.pools:
+        for machine in situation.poll.snapshot.machines_in_pool(pool):
+            typical_duration = typical_phase_duration(situation.pool_timings, machine)
+            delay = classify_delay(machine, situation.poll, typical_duration)
+            if delay is not Delay.NONE and machine.name not in already_reported:
+                yield _delay_notice(situation, machine, delay, typical_duration)
+
+
+def _machines_with_other_notices(situation: Situation) -> set[str]:
+    """Return the names of the machines whose delay a more specific notice explains."""
+    poll = situation.poll
+    names = {finding.machine for finding in find_blocked_deletions(situation)}
+    if poll.parameters.enforce:  # the rule `maintenance` reports them
+        names.update(machine.name for machine in machines_in_maintenance(poll.machines))
+
+    # After a stop, a new machine may wait for a host that nobody has rebooted. The notice about the stop says so.
+    is_stopped = any(stop_notices(situation)) and not situation.active_run
+    if is_stopped and not unacknowledged_failures(situation):
+        names.update(machine.name for machine in poll.machines if is_waiting_for_freed_host(situation, machine))
+    return names
+
+
+def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_duration: timedelta | None) -> Insight:
+    """Return the warning for a slow or stalled machine. Only a stalled one gets remedies beyond inspecting it."""
+    poll = situation.poll
+    # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
+    was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN
+    if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
+        summary = headline = f"{machine.name} is {Phase.NOT_READY}"
+    else:
+        comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
+        summary = f"{machine.name} is {delay}"
+        headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
+
+    impact = "The remaining machines are waiting for it."
+    stall_remedies: tuple[Remedy, ...] = ()
+    if delay is Delay.STALLED:
+        impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
+        stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
+
+    inspection = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
+    commands = inspection.commands
+    if stall_remedies:  # only `explain` says under which conditions they apply
+        commands = (inspection.command, cli_command("explain", situation))
+
+    reason = describe_machine_wait(machine)
+    return Insight(
+        level=Level.WARNING,
+        machine=machine.name,
+        what=f"{headline}: {reason}" if reason else headline,
+        since=phase_started_at(machine),
+        impact=impact,
+        headline=headline,
+        details=(summary,),
+        commands=commands,
+        remedies=(*stall_remedies, inspection),
+    )
+
+
+def unhealthy_control_plane_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn if the Talos provider reports etcd or the control-plane components as unhealthy, which holds up a rollout.
+
+    There is no warning during a machine replacement, when that is normal.
+    """
+    for pool in situation.poll.pools:
+        machines = situation.poll.snapshot.machines_in_pool(pool)
+        are_all_steady = all(machine_phase(machine) in STEADY_PHASES for machine in machines)
+        is_at_rest = len(machines) == pool.replicas and are_all_steady
+        if pool.health_problems and is_at_rest and not _has_recent_ready_change(situation, pool):
+            yield Insight(
+                level=Level.WARNING,
+                what=f"{pool}: {'; '.join(pool.health_problems)}",
+                impact="Its provider replaces no machine until that is healthy.",
+                headline="The control plane is not healthy, so its provider replaces no machine",
+                remedies=(_inspect_pool(situation, pool),),
+            )
+
+
+def blocked_pool_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield a notice for each pool whose controller is blocked from creating a machine.
+
+    It is a warning, unless the block is an expected effect of a control-plane rollout in progress.
+    """
+    snapshot = situation.poll.snapshot
+    control_plane = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    is_control_plane_rolling = any(machine_phase(machine) is not Phase.DONE for machine in control_plane)
+
+    for pool in situation.poll.pools:
+        if cause := pool_blocked_reason(snapshot, pool):
+            may_be_transient = pool.scope is Scope.WORKERS or _has_recent_ready_change(situation, pool)
+            is_expected = is_control_plane_rolling and may_be_transient
+            yield _blocked_pool_notice(situation, pool, cause, is_expected=is_expected)
+
+
+def _blocked_pool_notice(situation: Situation, pool: Pool, cause: str, *, is_expected: bool) -> Insight:
+    headline = f"{pool} is blocked"
+    message = f"{headline}: {cause}"
+    if is_expected:
+        return Insight(level=Level.INFO, what=message, headline=headline)
+    return Insight(
+        level=Level.WARNING,
+        what=message,
+        headline=headline,
+        impact="Its rollout cannot continue until that is resolved.",
+        remedies=(_inspect_pool(situation, pool),),
+    )
+
+
+def _has_recent_ready_change(situation: Situation, pool: Pool) -> bool:
+    snapshot = situation.poll.snapshot
+    for machine in snapshot.machines_in_pool(pool):
+        if machine.ready_since and snapshot.server_time - machine.ready_since <= SETTLE_TIME:
+            return True
+    return False
+
+
+def _inspect_pool(situation: Situation, pool: Pool) -> Remedy:
+    return inspection_remedy(f"check {pool}", kubectl(situation.poll, f"describe {pool.kubectl_resource} {pool.name}"))
+
+
+def paused_pool_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield a note for each paused pool that a run skips, if there is anything to roll out."""
+    poll = situation.poll
+    if not any(is_outdated(poll.snapshot, pool) for pool in poll.pools):
+        return
+    for pool in poll.skipped_pools:
+        if pool.is_paused:
+            impact = "Other pools can still roll out."
+            yield Insight(level=Level.INFO, rule="paused", what=f"{pool} is paused", impact=impact)

@@ -1,0 +1,53 @@
+"""The warnings of `plan`, `status` and `submit` about a rollout that one run will not finish.
+
+A run has two limits: its deadline, and the size of its Workflow, which grows with every machine that it replaces.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.checkpoint import with_history
+from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
+from guards.core.verdict import Finding
+from workflows.live.insight import Insight, Level
+from workflows.live.progress import estimate_time_left
+from workflows.live.situation import Situation
+
+
+def run_limit_notices(situation: Situation, run_timeout: timedelta | None = None) -> Iterator[Insight]:
+    """Warn if the rollout will outlast the run's deadline, or outgrow its Workflow."""
+    for finding in _exceeded_limits(situation, run_timeout):
+        impact = " ".join(f"{_capitalize_first(remedy.text)}." for remedy in finding.remedies)
+        message = _capitalize_first(finding.text)
+        yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=message, impact=impact)
+
+
+def _exceeded_limits(situation: Situation, run_timeout: timedelta | None = None) -> Iterator[Finding]:
+    """Yield a finding for each limit that the rest of the rollout would exceed.
+
+    The time limit is the first that is set of: the run parameter `deadline`, the argument `run_timeout`, and the
+    deadline of the installed WorkflowTemplate.
+    """
+    run_state = with_history(situation.poll.run_state, situation.lease_state)
+    poll = replace(situation.poll_with_run_scope, run_state=run_state)
+    snapshot = poll.snapshot
+    run = situation.active_run
+    stored_state = situation.lease_state.run_state
+
+    time_used = snapshot.server_time - run.started_at if run and run.started_at else timedelta(0)
+    machines_replaced = 0
+    if run and stored_state and situation.lease_state.saved_by_run_uid == run.uid:
+        time_used -= stored_state.total_wait_duration  # deliberate waits do not count against the deadline
+        if stored_state.waiting_since:
+            time_used -= snapshot.taken_at - stored_state.waiting_since
+        machines_replaced = stored_state.replaced_count
+
+    estimate = estimate_time_left(situation.poll_with_run_scope, situation.pool_timings)
+    time_limit = poll.parameters.deadline or run_timeout or situation.mode.run_timeout
+    yield from deadline_warnings(poll, time_limit, time_used, estimate.remaining if estimate else None)
+    yield from workflow_size_warnings(poll, machines_replaced)
+
+
+def _capitalize_first(text: str) -> str:
+    return text[:1].upper() + text[1:]

@@ -1,0 +1,175 @@
+"""The notice about a stopped rollout: what the stop has left undone, and the two ways to go on.
+
+`stop` ends a run at once, so a replacement may be left without its reboot, hooks or checks. The operator can then
+finish only that machine with `stop --after-machine`, or continue the whole rollout with `submit`.
+
+The stopped run's Workflow may be gone, so most facts come from the Lease. `request_record` describes the latest rollout
+that was requested, and whether a person stopped it. `lease_state.last_run` is how the last run ended, and
+`lease_state.run_state` is what it saved. An "earlier release" is a version of capi-rollout whose runs write an
+outcome but no request record, so the two can be about different runs.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.explain.remedies import offered_repair_runs
+from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.replacements.records import awaits_control_plane
+from guards.core.replacements import Replacement
+from guards.core.request_record import Ending
+from guards.core.requests.stops import describe_stop
+from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.undone import (
+    CONTINUE_ROLLOUT_TEXT,
+    FINISH_MACHINE_TEXT,
+    describe_unfinished_steps,
+    describe_unused_preparations,
+)
+from guards.shared.naming import run_name_prefix
+from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
+from workflows.live.gate import are_all_pools_gated
+from workflows.live.insight import Insight, Level
+from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
+from workflows.live.replacements import known_open_replacements, unclaimed_freed_hosts
+from workflows.live.situation import Situation
+
+
+def stop_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield a notice if the active run stops after its current machine, or if a stop has left work unfinished."""
+    if situation.active_run:
+        if situation.active_run.stops_after_machine and not situation.active_run.shutdown_strategy:
+            message = f"Run {situation.active_run.name} stops after the current machine"
+            yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
+        return
+
+    if not has_work_left(situation.poll):
+        return
+    unfinished_steps = list_unfinished_steps(situation)
+    if stop_text := _describe_stop(situation, has_unfinished_steps=bool(unfinished_steps)):
+        yield _stop_notice(situation, (stop_text, *unfinished_steps))
+
+
+def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
+    """Say what was stopped and when, or return "" if the work that is left comes from a later commit."""
+    record = situation.request_record
+    run = situation.run
+    snapshot = situation.poll.snapshot
+    if record.stopped_at:
+        stopped_at = record.stopped_at
+        stop_text = describe_stop(situation.poll, record)
+        if not stop_text and not (has_unfinished_steps and record.run_ending is Ending.STOPPED):
+            return ""
+        if stop_text and are_all_pools_gated(snapshot):  # without the gate, the rollout goes on
+            return f"{stop_text[0].upper()}{stop_text[1:]}"
+    elif run and run.result and run.result.is_stop:  # an earlier release has recorded no stop in the Lease
+        stopped_at = run.ended_at or run.created_at
+        has_newer_spec = any(pool.spec_changed_at and pool.spec_changed_at > stopped_at for pool in snapshot.pools)
+        if has_newer_spec and not has_unfinished_steps:
+            return ""
+    else:
+        return ""
+    return f"The last run was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC"
+
+
+def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
+    is_gated = are_all_pools_gated(situation.poll.snapshot)
+    if finishable_replacements(situation):
+        headline = "The rollout was stopped in the middle of a machine"
+    else:
+        headline = "The rollout was stopped"
+
+    failure = last_failure(situation)
+    # If the run has failed, the notice about that failure gives the remedies.
+    has_failed = failure is not None and not failure.result.is_stop
+    remedies = () if has_failed else remedies_after_stop(situation)
+    choices = ", or to ".join(remedy.text for remedy in remedies)
+    return Insight(
+        level=Level.WARNING if is_gated else Level.INFO,
+        rule="stopped",
+        what="; ".join(details),
+        impact=f"To {choices}:" if remedies else "",
+        headline=headline,
+        details=details,
+        remedies=remedies,
+    )
+
+
+def finishable_replacements(situation: Situation) -> list[Replacement]:
+    """Return the open replacements that can close without the removal of another machine.
+
+    Unlike a run's `replacements_to_finish`, this includes stored records that the CLI cannot infer.
+    """
+    return [
+        replacement
+        for replacement in known_open_replacements(situation)
+        if not awaits_control_plane(situation.poll, replacement)
+    ]
+
+
+def list_unfinished_steps(situation: Situation) -> list[str]:
+    """Return the steps that a stop has left out, and the before hooks of machines that were not removed."""
+    staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
+    run_state = situation.lease_state.run_state
+    preparations = run_state.preparations if run_state else {}
+    unused_preparations = {name: preparation for name, preparation in preparations.items() if name in staying_names}
+
+    steps = describe_unfinished_steps(
+        situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
+    )
+    return [*steps, *describe_unused_preparations(unused_preparations)]
+
+
+def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
+    """Return the ways to go on after a stop: repair, finish the current machine, or continue the whole rollout.
+
+    Each of them starts a run, so there are none if preflight would refuse it.
+    """
+    if not can_submit(situation):
+        return ()
+
+    text = CONTINUE_ROLLOUT_TEXT
+    if unacknowledged_failures(situation):
+        text = f"acknowledge the failure and {text}"
+    continue_rollout = new_run_remedy(continue_command(situation), text=text)
+
+    # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
+    repair_runs = offered_repair_runs(situation.poll) if are_all_pools_gated(situation.poll.snapshot) else []
+    repairs = [repair for repair in repair_runs if not repair.is_last_resort]
+
+    if can_finish_machine(situation):
+        finish_machine = safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine"))
+        return *repairs, finish_machine, continue_rollout
+    return *repairs, continue_rollout
+
+
+def can_finish_machine(situation: Situation) -> bool:
+    """Return whether `stop --after-machine` has a machine to finish, and can start a run for it."""
+    return (
+        are_all_pools_gated(situation.poll.snapshot)
+        and bool(finishable_replacements(situation))
+        and supports_stop_after_machine(situation)
+        and not unacknowledged_failures(situation)
+    )
+
+
+def finishing_run_prefix(situation: Situation) -> str:
+    """Return the name prefix of the runs that `stop --after-machine` starts."""
+    return f"{run_name_prefix(situation.poll.snapshot.cluster.name)}stop-"
+
+
+def supports_stop_after_machine(situation: Situation) -> bool:
+    """Return whether the last run's release supports `stop --after-machine`.
+
+    An earlier release would ignore the request and replace every machine. Its runs can be recognized because they
+    record no request in the Lease.
+    """
+    request = situation.request_record.request
+    last_run = situation.lease_state.last_run
+    if request is None:
+        return False
+    if last_run is None or last_run.run_uid == request.submission.uid:
+        return True  # the last run has recorded the request itself
+    if last_run.recorded_at <= request.started_at:
+        return True  # no run has ended since the request
+    # A run that only finishes a machine records no request. Any other run without one means a downgrade.
+    return last_run.workflow_name.startswith(finishing_run_prefix(situation))

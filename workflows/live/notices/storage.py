@@ -1,0 +1,129 @@
+"""The notices about the workload cluster's data: missing copies, and volumes that rollout.yaml does not account for.
+
+They take extra API requests, so `collect_notices` leaves them to the commands.
+
+A volume is accounted for if rollout.yaml says how to treat it, for example with a `storage` entry. For any other
+volume, a run asks a question: a finding whose remedies are the lines that the user could add to the file.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
+from guards.checks.session import WorkloadCluster
+from guards.core.gate.conditions.preconditions import is_outcome_waived, pools_to_replace
+from guards.core.outcomes import PreconditionOutcome, Status
+from guards.core.verdict import Finding
+from guards.kube.errors import KubeError
+from guards.kube.ports import ManagementCluster
+from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.remedies import in_workload_cluster, safe_remedy
+from guards.shared.storage import StorageEntry, parse_storage
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.storage.copies import ReplicaShortage, copies_of
+from workflows.live.checks import make_secret_reader
+from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.situation import Situation
+
+MAX_LISTED_SHORTAGES = 5
+"""The number of objects that are named for one storage system."""
+
+
+def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+    """Warn about each storage system that has fewer copies of some data than configured.
+
+    A system that cannot be read gets a note. This works without a run, because copies can still be missing after a
+    run has failed.
+    """
+    target = situation.poll.snapshot.cluster
+    workload = WorkloadCluster(target.namespace, target.name, make_secret_reader(cluster, situation.run_namespace))
+    for entry in parse_storage(situation.poll.parameters.storage):
+        try:
+            with workload.session(KUBECONFIGS_SECRET, CHECK_TIMEOUT_SECONDS) as client:
+                missing = copies_of(entry, client).replica_shortages
+        except (KubeError, OSError, UnusableCredential, ValueError) as error:
+            message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), MAX_OUTCOME_LENGTH)}"
+            yield Insight(level=Level.INFO, what=message, details=(message,))
+            continue
+        if missing:
+            yield _shortage_warning(entry, missing)
+
+
+def _shortage_warning(entry: StorageEntry, missing: tuple[ReplicaShortage, ...]) -> Insight:
+    details = [shortage.text for shortage in missing[:MAX_LISTED_SHORTAGES]]
+    if len(missing) > MAX_LISTED_SHORTAGES:
+        details.append(f"{len(missing) - MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
+    return Insight(
+        level=Level.WARNING,
+        what=f"Fewer copies are alive than configured: {missing[0].text}",
+        remedies=(in_workload_cluster(missing[0].remedy),),
+        avoid=("Do not remove or reboot another machine with data until the copies are back.",),
+        details=tuple(details),
+    )
+
+
+def unaccounted_volume_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+    """Yield the questions about volumes that the next run would ask. An active run reports its own."""
+    for outcome in _volume_outcomes(cluster, situation, evaluates_all_pools=True):
+        if outcome.status is Status.UNKNOWN:
+            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.message}")
+        elif outcome.rule == "unguarded-volume":
+            yield unguarded_volume_notice(Level.WARNING, outcome)
+
+
+def blocking_volume_notices(cluster: ManagementCluster, situation: Situation) -> list[Insight]:
+    """Return the questions at which the next run would wait. `explain` must not advise that run before them."""
+    questions = []
+    # A pending rollout does not wait for the node-local volumes of other machines.
+    is_rollout_pending = bool(pools_to_replace(situation.poll.snapshot))
+    for outcome in _volume_outcomes(cluster, situation, evaluates_all_pools=not is_rollout_pending):
+        if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
+            questions.append(outcome)
+
+    if not questions:
+        return []
+
+    # One `install` applies all answers, so only the last question mentions it.
+    *earlier, last = questions
+    install = safe_remedy("once rollout.yaml has your answer, apply it", "capi-rollout install")
+    last_with_install = replace(last, remedies=(*last.remedies, install))
+    return [unguarded_volume_notice(Level.WARNING, question) for question in (*earlier, last_with_install)]
+
+
+def unguarded_volume_notice(level: Level, outcome: PreconditionOutcome) -> Insight:
+    """Return the notice that asks how to treat some volumes, with the possible lines of rollout.yaml as choices."""
+    is_blocking = outcome.status is Status.FAILED
+    effect = "Runs wait before the first machine" if is_blocking else "Runs do not wait for that"
+    return notice_from_finding(
+        level,
+        Finding(outcome.rule, outcome.message, remedies=outcome.remedies, key=outcome.object_name),
+        headline="Nothing in rollout.yaml accounts for some volumes",
+        impact=f"{effect}. Add one line to rollout.yaml, and repeat `install`.",
+        choices=tuple(remedy.text for remedy in outcome.remedies),
+    )
+
+
+def _volume_outcomes(
+    cluster: ManagementCluster, situation: Situation, *, evaluates_all_pools: bool
+) -> Iterator[PreconditionOutcome]:
+    """Evaluate the precondition `localVolumes` in the CLI, unless it is off or a run is active.
+
+    `evaluates_all_pools` includes the pools that have no pending rollout.
+    """
+    from guards.probes.context import ProbeTools
+    from guards.probes.prober import Prober
+    from workflows.live.checks import make_secret_reader
+
+    poll = situation.poll
+    is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in parse_probes(poll.parameters.preconditions)
+    if situation.active_run or not situation.mode.has_template or not is_enabled:
+        return
+
+    tools = ProbeTools(secrets=make_secret_reader(cluster, situation.run_namespace))
+    prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, evaluates_all_pools=evaluates_all_pools)
+    outcomes = prober.with_results(poll.snapshot).probe_results.outcomes_by_probe[Probe.LOCAL_VOLUMES]
+
+    # Every pool reports the same volumes, so outcomes with the same text are merged.
+    outcomes_by_text = {outcome.message: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
+    yield from outcomes_by_text.values()
