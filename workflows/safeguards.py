@@ -12,7 +12,7 @@ from guards.parameters import Parameters, Scope
 from guards.probes.hosts import INVENTORY_READERS
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from workflows.site import Cluster, Site
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.storage_levels import cluster_storage_entries
 
 CONNECT_NOTE = (
     "The safeguards read the workload cluster. Unless `install` has connected it, run `capi-rollout connect` once "

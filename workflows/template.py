@@ -30,21 +30,22 @@ from guards.shared.naming import (
 from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
 from guards.shared.workflow_metadata import drill_metadata, run_metadata
-from workflows.manifests import ending, hooks, scopes, steps, talosctl, trials, ui_annotations
-from workflows.manifests.arguments import build_run_arguments
-from workflows.manifests.assembly import assemble_manifest
-from workflows.manifests.customize import apply_customize
-from workflows.manifests.expressions import (
+from workflows.manifests.argo import ending, scopes, steps, talosctl, ui_annotations
+from workflows.manifests.argo.arguments import build_run_arguments
+from workflows.manifests.argo.assembly import assemble_manifest
+from workflows.manifests.argo.expressions import (
     CONTINUE_ON_FAILURE,
     all_of,
     expression_tag,
     not_failed_condition,
     step_output,
 )
-from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolate_hera_context
+from workflows.manifests.argo.isolated import Step, Steps, WorkflowTemplate, isolate_hera_context
+from workflows.manifests.argo.pinning import UNLIMITED_DURATION
+from workflows.manifests.argo.scopes import DECISION_OUTPUT, RESTARTED_INPUT
+from workflows.manifests.customize import apply_customize
+from workflows.manifests.hooks import templates, trials
 from workflows.manifests.metadata import DRILL_ACCOUNT, PART_OF_LABELS, RUNNER_ACCOUNT, Manifest
-from workflows.manifests.pinning import UNLIMITED_DURATION
-from workflows.manifests.waiting import DECISION_OUTPUT, RESTARTED_INPUT
 from workflows.site import Site
 from workflows.site.model import as_exportable_site
 
@@ -75,7 +76,7 @@ STILL_ROLLING = expression_tag(f"({step_output(Scope.CONTROL_PLANE, DECISION_OUT
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
     site = as_exportable_site(site)
-    return build_run_template(site, hooks.build_templates(site))
+    return build_run_template(site, templates.build_templates(site))
 
 
 @isolate_hera_context
@@ -187,7 +188,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         template,
         retention=RUN_RETENTION,
         extra_templates=[*hook_templates, *trial_templates],
-        spec_overrides=hooks.workflow_fields(site),
+        spec_overrides=templates.workflow_fields(site),
     )
     return apply_customize(site, manifest)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from guards.parameters import USER_PARAMETER_SPECS
 from workflows.site.model import schema
-from workflows.site.run_values import CONFIGURABLE_PARAMETERS
+from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS
 
 Schema = dict[str, Any]
 

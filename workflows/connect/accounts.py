@@ -22,11 +22,11 @@ from guards.shared.workload_access import (
     storage_secret_name,
 )
 from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
-from workflows.manifests.hook_access import hook_kubeconfig_secret_name
+from workflows.manifests.hooks.pods import hook_kubeconfig_secret_name
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
-from workflows.site.hook_parameter import hooks_parameter
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.hook_levels import hooks_parameter
+from workflows.site.storage_levels import cluster_storage_entries
 
 ACCOUNT_NAMESPACE = "kube-system"
 """The namespace of the ServiceAccounts and their tokens."""

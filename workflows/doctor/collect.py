@@ -38,7 +38,7 @@ from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORA
 from workflows.live.checks import MAX_PARALLEL_CHECKS, CheckEvaluation, evaluate_checks_once, make_secret_reader
 from workflows.live.gate import Liveness, PolicyTestResult, check_policy
 from workflows.manifests import rbac
-from workflows.manifests.admission import protection_cel
+from workflows.manifests.admission import protection
 from workflows.plan.undrained import ControlPlaneWorkloads, read_control_plane_workloads
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
@@ -230,11 +230,11 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     if gate.not_found_message:
         return PolicyProblem(gate.not_found_message)
 
-    body = with_status(gate, {"message": protection_cel.PROBE_MESSAGE})
+    body = with_status(gate, {"message": protection.PROBE_MESSAGE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:
-        if protection_cel.PROBE_MESSAGE in str(error):
+        if protection.PROBE_MESSAGE in str(error):
             return None
         return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
     return PolicyProblem("no admission policy rejected the probe")

@@ -49,11 +49,11 @@ from workflows.doctor.kinds import (
 from workflows.holding.deployments import find_container
 from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import crd, objects, protection
-from workflows.manifests.hook_needs import PodDependency, find_pod_dependencies
+from workflows.manifests.hooks.pods import PodDependency, find_pod_dependencies
 from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.sensor import TRIGGER_NAME, trigger_object_names
 from workflows.site import Cluster, Site, strict
-from workflows.site.storage_hooks import StorageHook
+from workflows.site.storage_levels import StorageHook
 
 
 class HookTemplate(NamedTuple):

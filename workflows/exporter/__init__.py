@@ -1,4 +1,11 @@
-"""Generation of the kustomize overlay from rollout.yaml, and its comparison with the files on disk."""
+"""Generation of the kustomize overlay from rollout.yaml, and its comparison with the files on disk.
+
+Start with `export_to` in `files`. `overlay` says which manifest goes into which file, and `disk` compares and writes
+them. `hand_written` checks the kustomizations that the user maintains.
+
+Bad Talos patches stop an export (`patch_checks`, whose rules get their input from `successors`). The modules `*_notes`
+only warn.
+"""
 
 from importlib import import_module
 from typing import TYPE_CHECKING, Any

@@ -25,15 +25,18 @@ from pathlib import Path, PurePosixPath
 
 from guards.shared.text import short_repr
 from workflows.exporter.changes import Change
-from workflows.exporter.disk import has_generated_header, list_files, read_verbatim, write_changes
-from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
-from workflows.exporter.existing_overlay import (
+from workflows.exporter.disk import (
     existing_files,
+    has_generated_header,
+    list_files,
     plan_deletions,
     plan_updates,
     read_exported_patches,
+    read_verbatim,
     require_generated_bundle,
+    write_changes,
 )
+from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
 from workflows.exporter.gate_notes import collect_gate_notes
 from workflows.exporter.hand_written import (
     Kustomizations,

@@ -7,11 +7,16 @@ from pathlib import Path
 
 from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
-from workflows.exporter.no_effect import ineffective_setting_notes
 from workflows.exporter.overlay import OVERLAY_ROOT
-from workflows.exporter.storage_notes import ignored_storage_warnings, storage_conflict_warnings
-from workflows.exporter.volume_notes import external_volume_warnings
-from workflows.exporter.worker_notes import exemption_typo_notes, unknown_worker_notes, worker_order_notes
+from workflows.exporter.setting_notes import (
+    exemption_typo_notes,
+    external_volume_warnings,
+    ignored_storage_warnings,
+    ineffective_setting_notes,
+    storage_conflict_warnings,
+    unknown_worker_notes,
+    worker_order_notes,
+)
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site

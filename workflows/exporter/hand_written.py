@@ -2,20 +2,24 @@
 
 `export` never overwrites such a file. It reports each required edit as a `Todo`, and optional ones as notes. The only
 part that it edits, and only with `--image`, is the step image's entry under `images:`.
+
+Kustomize applies a `namespace:` to every object in the folder. A Role or a RolloutPermit would then end up in a
+namespace where nothing looks for it. No exported file can opt out, so the user must remove the field.
 """
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 import yaml
 
+from guards.core.wording import join_truncated
+from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.fields import get_list, get_str
 from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
-from workflows.exporter import moves
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable
@@ -28,10 +32,21 @@ from workflows.exporter.overlay import (
 )
 from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
-from workflows.site import Site
-from workflows.site.installation import LEGACY_DEFAULT_IMAGE, PLACEHOLDER_IMAGE
+from workflows.site import RESERVED_OVERLAYS, Site
+from workflows.site.sections.installation import LEGACY_DEFAULT_IMAGE, PLACEHOLDER_IMAGE
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
+
+REMOVE_NAMESPACE_ADVICE = """\
+  1. Keep your own objects in {namespace}: write metadata.namespace into each, or move them into a subfolder
+     whose kustomization has that line.
+  2. Remove the line from this file.
+"""
+CLUSTER_OVERLAY_ADVICE = """\
+  If the Cluster is in {namespace}, set that as its `namespace` in the config file. Keep the line then: without it,
+  the pools would be created anew elsewhere, and a tool that prunes would delete the present ones.
+  Otherwise:
+"""
 
 
 class Kustomization(NamedTuple):
@@ -70,7 +85,7 @@ class Todo:
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")
         if self.moved:
-            parts.append(moves.format_advice(self.path, self.namespace, self.moved))
+            parts.append(_format_advice(self.path, self.namespace, self.moved))
         return "".join(parts)
 
 
@@ -125,7 +140,7 @@ def required_edits(
         if content.get("namespace"):
             namespace = str(content["namespace"])
             folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
-            moved_objects = moves.find_moved_objects(namespace, folder_texts)
+            moved_objects = _find_moved_objects(namespace, folder_texts)
             if moved_objects:
                 todo = replace(todo, namespace=namespace, moved=moved_objects)
 
@@ -223,3 +238,32 @@ def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iter
                     f"{path} pins {site.image.name} by newTag and by digest: Renovate skips such an entry. "
                     f'Write one: newTag: "{kustomize.pinned_version(entry)}"'
                 )
+
+
+def _find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
+    """Return the objects in these exported files that name another namespace, RolloutPermits first."""
+    permits: list[str] = []
+    other_objects: list[str] = []
+    for text in texts:
+        for manifest in yaml.safe_load_all(text):
+            metadata = manifest.get("metadata", {})
+            if metadata.get("namespace", namespace) == namespace:
+                continue
+            name = f"{manifest['kind']} {metadata['namespace']}/{metadata['name']}"
+            if manifest["kind"] == ROLLOUT_PERMIT.name:
+                permits.append(name)
+            else:
+                other_objects.append(name)
+    return (*permits, *other_objects)
+
+
+def _format_advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
+    """Return the message for the user. Its steps are ordered so that the user's own objects keep their namespace."""
+    names = join_truncated(list(moved_objects))
+    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {names} there."
+
+    steps = REMOVE_NAMESPACE_ADVICE
+    is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
+    if is_cluster_overlay:
+        steps = CLUSTER_OVERLAY_ADVICE + steps
+    return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=namespace)}"

@@ -20,11 +20,12 @@ from pathlib import PurePosixPath
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows import template
-from workflows.manifests import argocd, backstop, hooks, kustomize, monitoring, rbac, settings, sizes
+from workflows.manifests import argocd, backstop, kustomize, monitoring, rbac, settings, sizes
 from workflows.manifests import cluster as pool_manifests
 from workflows.manifests.admission import health, objects
+from workflows.manifests.argo.template_text import format_workflow_template
+from workflows.manifests.hooks import templates as hooks
 from workflows.manifests.metadata import Manifest
-from workflows.manifests.template_text import format_workflow_template
 from workflows.sensor import trigger
 from workflows.site import RESERVED_OVERLAYS, Cluster, Site, SiteError
 from workflows.site.model import as_exportable_site

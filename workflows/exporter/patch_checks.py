@@ -4,28 +4,78 @@ It is not part of `Site.load`, because `status`, `brake` and the other commands 
 
 `check_patches` first checks how the patches are written: their size, unquoted values and byte order marks. It then
 describes each pool's next machine (`build_successor`), and lets the rules of `guards.judge` check its configuration.
-All checks add to one `PatchFindings`, so that the user sees the errors together.
+All checks add to one collection of findings, so that the user sees the errors together.
 
 A pool is *exported* if its cluster has an `overlay`. The argument `only` limits the checks to the pool of that name.
 """
 
-from collections.abc import Iterator, Sequence
+import json
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from guards.judge.findings import RuleLevel, format_for_offline, summarize_unchecked_briefly
+from guards.judge.findings import RuleFinding, RuleLevel, format_for_offline, summarize_unchecked_briefly
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities
 from guards.judge.talos.rules import rejected_by_talosctl
 from guards.talos import talosctl
-from workflows.exporter.patch_findings import PatchFindings, PoolPatches, format_messages
-from workflows.exporter.patch_text_checks import ExportedPatchReader, check_boms, check_size, check_unquoted_values
 from workflows.exporter.successors import build_successor
 from workflows.site import Cluster, Pool, Site, SiteError
-from workflows.site.patch_source import PatchSource
-from workflows.yamls.input_files import InputLimitExceeded, parse
+from workflows.site.patches import KEEP_BOM_KEY, PatchSource, find_altered_scalars
+from workflows.yamls.input_files import BOM, MIB, InputLimitExceeded, parse
 from workflows.yamls.located import SourceLocation
 from workflows.yamls.reading import InvalidYaml
+
+_MAX_NAMED_POOLS = 3
+
+MAX_POOL_BYTES = MIB
+"""Maximum total size of a pool's Talos patches.
+
+It equals the size limit of the Secret that stores a machine's configuration.
+"""
+MAX_ANNOTATION_BYTES = 256 * 1024
+"""Kubernetes' size limit for annotations, into which client-side apply copies the whole object."""
+
+ExportedPatchReader = Callable[[Cluster, Pool], Sequence[str] | None]
+"""A function that returns a pool's patches from the existing overlay, or None if the pool is not there."""
+
+
+@dataclass(slots=True)
+class _PatchFindings:
+    """Errors and warnings about Talos patches.
+
+    Each message maps to the names of the affected pools, because pools can share a patch.
+    """
+
+    errors: dict[str, list[str]] = field(default_factory=dict)
+    warnings: dict[str, list[str]] = field(default_factory=dict)
+    not_checked: list[RuleFinding] = field(default_factory=list)
+
+    def add(self, pool: Pool, place: SourceLocation, text: str, *, error: bool = True) -> None:
+        message = f"{place.path}:{place.line}: {text}" if place.path else text
+        messages = self.errors if error else self.warnings
+        messages.setdefault(message, []).append(pool.name)
+
+
+@dataclass(frozen=True, slots=True)
+class _PoolPatches:
+    """An exported pool, and its Talos patches with the file and line of each."""
+
+    cluster: Cluster
+    pool: Pool
+    sources: list[PatchSource]
+
+
+def _format_messages(messages: dict[str, list[str]]) -> list[str]:
+    """Return each message followed by the first names of its pools, as in `MESSAGE [a, b, c and 2 more]`."""
+    lines = []
+    for message, pools in messages.items():
+        names = ", ".join(pools[:_MAX_NAMED_POOLS])
+        if len(pools) > _MAX_NAMED_POOLS:
+            names += f" and {len(pools) - _MAX_NAMED_POOLS} more"
+        lines.append(f"{message} [{names}]")
+    return lines
 
 
 class BadPatches(SiteError):
@@ -53,29 +103,29 @@ def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | No
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
     pools = list(_exported_pools(site, only))
     patched_pools = [patches for patches in pools if patches.sources]
-    findings = PatchFindings()
+    findings = _PatchFindings()
     for patches in patched_pools:
-        check_size(patches, findings)
-        check_unquoted_values(patches, findings)
-        check_boms(patches, read_exported, findings)
+        _check_size(patches, findings)
+        _check_unquoted_values(patches, findings)
+        _check_boms(patches, read_exported, findings)
     validation_message = _apply_rules(site, pools, findings)
 
     if findings.errors:
-        raise BadPatches(format_messages(findings.errors))
+        raise BadPatches(_format_messages(findings.errors))
     return PatchReport(
-        warnings=[f"warning: {line}" for line in format_messages(findings.warnings)],
+        warnings=[f"warning: {line}" for line in _format_messages(findings.warnings)],
         validation_message=validation_message if patched_pools else "",
         skipped_check_messages=summarize_unchecked_briefly(findings.not_checked),
     )
 
 
-def _exported_pools(site: Site, only: str | None) -> Iterator[PoolPatches]:
+def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
     for cluster in site.clusters:
         if not cluster.overlay:
             continue
         for pool in (cluster.control_plane, *cluster.workers):
             if pool and (only is None or only == pool.name):
-                yield PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
+                yield _PoolPatches(cluster, pool, list(_locate_patches(site, cluster, pool)))
 
 
 def _locate_patches(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:
@@ -103,7 +153,7 @@ def _parse_program_patch(text: str, name: str) -> PatchSource:
     return PatchSource(text, SourceLocation(name, line=1), documents)
 
 
-def _apply_rules(site: Site, pools: Sequence[PoolPatches], findings: PatchFindings) -> str:
+def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _PatchFindings) -> str:
     """Add what the rules of `guards.judge` find in each pool to `findings`.
 
     Return the message that says whether talosctl has validated the patches. It is empty if talosctl has a finding
@@ -128,7 +178,7 @@ def _apply_rules(site: Site, pools: Sequence[PoolPatches], findings: PatchFindin
     return validation_message
 
 
-def _judge_pool(site: Site, patches: PoolPatches, capabilities: Capabilities, findings: PatchFindings) -> bool:
+def _judge_pool(site: Site, patches: _PoolPatches, capabilities: Capabilities, findings: _PatchFindings) -> bool:
     """Add what the rules find in one pool to `findings`. Return whether talosctl itself has reported something."""
     waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
     next_machine = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
@@ -145,3 +195,58 @@ def _judge_pool(site: Site, patches: PoolPatches, capabilities: Capabilities, fi
         else:
             findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
     return has_talosctl_finding
+
+
+def _check_size(patches: _PoolPatches, findings: _PatchFindings) -> None:
+    """Report patches that are too large together. The message points at the largest one."""
+    pool = patches.pool
+    largest = max(patches.sources, key=lambda source: len(source.text))
+    size = sum(len(text.encode()) for text in pool.strategic_patches)
+    if size > MAX_POOL_BYTES:
+        text = (
+            f"the pool's patches are too large: {size:,} bytes, and a machine configuration must fit a Secret of 1 MiB."
+            " Load large manifests with cluster.extraManifests"
+        )
+        findings.add(pool, largest.place, text)
+    elif len(json.dumps(pool.strategic_patches)) > MAX_ANNOTATION_BYTES:
+        text = "the pool's patches exceed 256 KiB, too large for client-side apply: use server-side apply"
+        findings.add(pool, largest.place, text, error=False)
+
+
+def _check_unquoted_values(patches: _PoolPatches, findings: _PatchFindings) -> None:
+    """Report unquoted values that would change when the patch is serialized, such as `off` to `false`."""
+    for source in patches.sources:
+        if not source.serialized:
+            continue  # its text reaches Talos unchanged
+        for value in find_altered_scalars(source.documents[0]):
+            text = (
+                f"{value.dotted_path}: unquoted {value.original_text} would reach Talos as {value.serialized_text}. "
+                f"To keep a pool as earlier releases exported it, write {value.serialized_text}. "
+                f'To pass the text, write "{value.original_text}"; that replaces the machines of an existing pool'
+            )
+            findings.add(patches.pool, value.place, text)
+
+
+def _check_boms(patches: _PoolPatches, read_exported: ExportedPatchReader, findings: _PatchFindings) -> None:
+    """Report Talos patch files that start with a byte order mark, which `export` strips.
+
+    Earlier releases kept the mark, so stripping it can change a pool's spec and replace its machines.
+    """
+    keep_advice = f"add `{KEEP_BOM_KEY}: true` beside `file`"
+    for source in patches.sources:
+        if not source.dropped_bom:
+            continue
+
+        exported_patches = read_exported(patches.cluster, patches.pool)
+        if exported_patches is None:
+            text = (
+                "the file's byte order mark is not exported. If an earlier release exported this file with it, "
+                f"{keep_advice}, or the pool's machines are replaced"
+            )
+            findings.add(patches.pool, source.place, text, error=False)
+        elif BOM + source.text in exported_patches:
+            text = (
+                "the file was exported with its byte order mark, and dropping it replaces the pool's machines. "
+                f"To keep them, {keep_advice}. To replace them, save the file without the mark"
+            )
+            findings.add(patches.pool, source.place, text)

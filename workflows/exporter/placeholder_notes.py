@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from guards.shared.hooks import Phase
 from workflows.exporter.hand_written import Kustomizations
 from workflows.manifests import kustomize
-from workflows.manifests.hook_pod import find_container_images
+from workflows.manifests.hooks.pods import find_container_images
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 

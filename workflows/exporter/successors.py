@@ -11,7 +11,7 @@ from guards.judge.successor import Capabilities, ConfigObject, Successor, parse_
 from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows.manifests import cluster as manifests
 from workflows.site import Cluster, ControlPlane, Pool, Site
-from workflows.site.patch_source import PatchSource
+from workflows.site.patches import PatchSource
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 CONFIG_FILE_LOCATION = SourceLocation("", 0)

@@ -25,7 +25,7 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from workflows.gate.opening import OverridePlan
 from workflows.live.gate import MAX_PROBE_ATTEMPTS
-from workflows.manifests.admission.protection_cel import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
+from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
 from workflows.terminal.problem import CommandError
 
 _CLOSE_BY_HAND = "open the gate without --for, and close it yourself"

@@ -25,8 +25,8 @@ from workflows.init import advice, management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
 from workflows.init.strategy import suggest_strategy_edits
 from workflows.site import Site
-from workflows.site.clusters import Exempt
-from workflows.site.installation import EventBus
+from workflows.site.sections.clusters import Exempt
+from workflows.site.sections.installation import EventBus
 from workflows.terminal.notes import ClusterNote
 
 WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")

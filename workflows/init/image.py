@@ -6,8 +6,8 @@ from pathlib import Path
 from guards import __version__
 from guards.exits import Exit
 from workflows.site import Image
-from workflows.site.forms import OBJECT_NAME
-from workflows.site.installation import PLACEHOLDER_IMAGE
+from workflows.site.sections.forms import OBJECT_NAME
+from workflows.site.sections.installation import PLACEHOLDER_IMAGE
 from workflows.terminal.problem import CommandError
 
 EXAMPLE_REFERENCE = f"{PLACEHOLDER_IMAGE}:{__version__}"

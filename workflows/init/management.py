@@ -5,7 +5,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.ports import Object
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, NAMESPACE, POLICY
-from workflows.site.installation import Argo
+from workflows.site.sections.installation import Argo
 
 DEFAULT_NAMESPACE = Argo().namespace
 

@@ -21,14 +21,13 @@ from pathlib import Path
 from guards.library.arguments import PhaseName, Unchecked
 from guards.shared.hooks import Phase
 from guards.shared.text import short_repr
-from workflows.manifests import step_image
-from workflows.manifests.hook_source import VALUES_ENV_VAR
-from workflows.manifests.hook_template import ENCODED_VALUES_INPUT
-from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE, is_always_empty
-from workflows.manifests.hooks import load_hook_template
+from workflows.manifests.hooks import step_image
+from workflows.manifests.hooks.program import VALUES_ENV_VAR
+from workflows.manifests.hooks.templates import ENCODED_VALUES_INPUT, load_hook_template
+from workflows.manifests.hooks.values import SAMPLE_VALUES_BY_PHASE, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Hook, Site, SiteError
-from workflows.site.hook_code import as_hook
+from workflows.site.added_hooks import as_hook
 from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.model import as_site
 

@@ -9,7 +9,8 @@ from guards.library.arguments import RunParameters, Unchecked
 from guards.shared.text import did_you_mean, short_repr
 from workflows import template
 from workflows.library.runs import resolve_target
-from workflows.manifests import backstop, isolated
+from workflows.manifests import backstop
+from workflows.manifests.argo import isolated
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site

@@ -29,10 +29,10 @@ from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
 from guards.shared.text import short_repr
 from workflows.library.runs import RunError, parameters_as_text, translate_errors
-from workflows.manifests import steps, submit_step
+from workflows.manifests.argo import steps, submit_step
 from workflows.site import Site
-from workflows.site.clusters import Cluster
 from workflows.site.model import as_site
+from workflows.site.sections.clusters import Cluster
 
 
 class StepOptions(TypedDict, total=False):

@@ -21,14 +21,19 @@ from guards.shared.check_specs import ObjectCheck
 from guards.shared.naming import instance_labels
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.subcommand_parameters import MAY_PING_OUTPUT, NO_CONTROL_PLANES, BackstopStarts
-from workflows.manifests.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolate_hera_context
-from workflows.manifests.key_order import move_name_keys_first, sort_for_reading
+from workflows.manifests.argo.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolate_hera_context
+from workflows.manifests.argo.key_order import move_name_keys_first, sort_for_reading
+from workflows.manifests.argo.pinning import pin_workflow_defaults
+from workflows.manifests.argo.steps import (
+    backstop_volumes,
+    build_guards_script,
+    file_output,
+    shared_pod_settings,
+    summary_output,
+)
 from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest
-from workflows.manifests.pinning import pin_workflow_defaults
 from workflows.manifests.settings import MAX_MOUNTED_SECRETS
 from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, describe_exceeded_limit, split_by_size
-from workflows.manifests.step_volumes import backstop_volumes
-from workflows.manifests.steps import build_guards_script, file_output, shared_pod_settings, summary_output
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 

@@ -7,10 +7,10 @@ import re
 from collections.abc import Collection
 from typing import Any
 
-from workflows.manifests import talosctl
+from workflows.manifests.argo import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.storage_levels import cluster_storage_entries
 from workflows.yamls.reading import parse_documents
 
 CONFIGURATION_FILE = "capi-rollout-kustomizeconfig.yaml"

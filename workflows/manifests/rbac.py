@@ -51,7 +51,8 @@ from guards.shared.naming import (
     permit_name,
     settings_configmap_name,
 )
-from workflows.manifests import checks, preconditions, settings, talosctl
+from workflows.manifests import checks, settings
+from workflows.manifests.argo import talosctl
 from workflows.manifests.metadata import (
     BACKSTOP_NAME,
     DRILL_ACCOUNT,
@@ -66,8 +67,8 @@ from workflows.manifests.metadata import (
 )
 from workflows.manifests.sizes import assign_batch_names, split_by_count
 from workflows.site import Cluster, Site
-from workflows.site.hooks import HOOK_ACCOUNT
-from workflows.site.storage_hooks import StorageHook
+from workflows.site.sections.hooks import HOOK_ACCOUNT
+from workflows.site.storage_levels import StorageHook
 
 RUN_ROLE = "capi-rollout-run"
 """The Role with the permissions that every step needs in the runs' namespace."""
@@ -146,10 +147,10 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
         yield BoundRole(STORAGE_ACCOUNT, site.argo.namespace, STORAGE_STEP_RULES, (STORAGE_ACCOUNT,))
 
     reader_accounts = (*step_accounts, DRILL_ACCOUNT)
-    for namespace, rules in checks.rbac_rules_by_namespace(site).items():
-        yield BoundRole(checks.ROLE_NAME, namespace, rules, service_account_names=reader_accounts)
-    for namespace, rules in preconditions.rbac_rules_by_namespace(site).items():
-        yield BoundRole(preconditions.ROLE_NAME, namespace, rules, service_account_names=reader_accounts)
+    for namespace, rules in checks.check_rules_by_namespace(site).items():
+        yield BoundRole(checks.CHECKS_ROLE, namespace, rules, service_account_names=reader_accounts)
+    for namespace, rules in checks.precondition_rules_by_namespace(site).items():
+        yield BoundRole(checks.PRECONDITIONS_ROLE, namespace, rules, service_account_names=reader_accounts)
 
     for namespace in site.namespaces:
         yield from _step_roles(site, namespace, step_accounts)
@@ -255,7 +256,7 @@ def _guards_account_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[R
         yield RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), verbs=("get",), resource_names=permits)
     if site.preconditions.references:
         for cluster in enforced:
-            yield from preconditions.template_rbac_rules(site, cluster)
+            yield from checks.template_rbac_rules(site, cluster)
 
 
 def _split_into_roles(name: str, clusters: Sequence[Cluster]) -> Iterator[tuple[str, Sequence[Cluster]]]:

@@ -1,19 +1,26 @@
-"""Build the ConfigMaps that Argo's controller reads.
+"""The settings that a run gets from the config file: the defaults of its parameters, and where they are stored.
 
-One is the semaphore that limits concurrent rollouts. The others hold each cluster's run parameters, and exist only for
-large fleets. With few clusters, the parameters are embedded in the WorkflowTemplate, from which Argo copies them into
-every Workflow and pod.
+A value in the cluster's entry in rollout.yaml comes first, then a value at the top level of that file, then the
+built-in default.
+
+With few clusters, the values are embedded in the WorkflowTemplate, from which Argo copies them into every Workflow and
+pod. A large fleet gets a ConfigMap for each cluster instead. The limit on concurrent rollouts is always in a ConfigMap,
+which Argo's controller reads as a semaphore.
 """
 
 import json
 
+from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
 from guards.shared.naming import settings_configmap_name
+from guards.shared.parameter_specs import ParameterSpec
 from guards.shared.semaphore import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from workflows.manifests.metadata import PART_OF_LABELS, Manifest, build_manifest, build_metadata
-from workflows.manifests.run_defaults import ALL_CLUSTERS, format_site_values, site_wide_values, values_by_cluster
 from workflows.manifests.settings_text import format_settings
 from workflows.manifests.sizes import KIB, json_size
-from workflows.site import Site
+from workflows.site import Notification, Site
+
+_ALL_CLUSTERS = ""
+"""The key of the values that apply to every cluster, in a mapping whose other keys are NAMESPACE/NAME."""
 
 MAX_INLINE_BYTES = 16 * KIB
 """Maximum size in bytes of the per-cluster settings (`siteValues`) that are embedded in the WorkflowTemplate.
@@ -28,6 +35,69 @@ If the config file names more, each pod mounts only the Secret of its own cluste
 PLACEHOLDER_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
+
+
+def parameter_default(site: Site, spec: ParameterSpec) -> str | None:
+    """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
+    builtin_default = spec.default
+    if spec.name == "maxRemediations" and site.remediation.enabled:
+        builtin_default = DEFAULT_REMEDIATIONS
+    return site.parameters.get(spec.name, builtin_default)
+
+
+def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
+    """Return whether any cluster in rollout.yaml has its own value for this run parameter.
+
+    If so, the WorkflowTemplate leaves the parameter empty and the steps look up the cluster's value at run time.
+    """
+    return any(spec.name in site.asked_parameters(cluster) for cluster in site.clusters)
+
+
+def format_site_values(site: Site) -> str:
+    """Return the run parameters that the config file sets, as YAML for the step input `siteValues`.
+
+    The steps use these values for the parameters that a run leaves unset. The text is empty if there are none.
+    """
+    values = values_by_cluster(site)
+    if not any(values.values()):
+        return ""
+
+    clusters_with_site_soak = set()
+    for cluster in site.clusters:
+        if site.soak and not cluster.soak:
+            clusters_with_site_soak.add(f"{cluster.namespace}/{cluster.name}")
+    return format_settings(values, clusters_with_site_soak)
+
+
+def _site_wide_values(site: Site) -> dict[str, str]:
+    """Return the run parameter values that apply unless a cluster has its own."""
+    defaults: dict[str, str] = {}
+    for spec in USER_PARAMETER_SPECS:
+        if varies_by_cluster(site, spec):  # the WorkflowTemplate has no default for such a parameter
+            defaults[spec.name] = parameter_default(site, spec) or ""
+
+    defaults |= _notify_parameters(site.notify)
+    defaults |= site.windows_of_runs
+    if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
+        defaults["deadline"] = site.argo.deadline
+    return defaults
+
+
+def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
+    """Return the run parameter values of each cluster that has its own, keyed by NAMESPACE/NAME.
+
+    The key ALL_CLUSTERS holds the defaults for all clusters.
+    """
+    by_cluster = {_ALL_CLUSTERS: _site_wide_values(site)}
+    for cluster in site.clusters:
+        values = site.own_parameters(cluster) | _notify_parameters(cluster.notify)
+        if values:
+            by_cluster[f"{cluster.namespace}/{cluster.name}"] = values
+    return by_cluster
+
+
+def _notify_parameters(notify: Notification | None) -> dict[str, str]:
+    return {"notify": notify.receiver, "notifySecret": notify.secret} if notify else {}
 
 
 def needs_config_maps(site: Site) -> bool:
@@ -58,7 +128,7 @@ def config_maps(site: Site) -> list[Manifest]:
     manifests = []
     for cluster in site.clusters:
         own_values = by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
-        values = by_cluster[ALL_CLUSTERS] | own_values
+        values = by_cluster[_ALL_CLUSTERS] | own_values
         name = settings_configmap_name(cluster.namespace, cluster.name)
         object_metadata = build_metadata(name, site.argo.namespace, labels=PART_OF_LABELS | _ARGO_PARAMETER_LABEL)
         manifests.append(build_manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))
@@ -70,11 +140,11 @@ def fallback_inputs(site: Site) -> dict[str, str]:
 
     These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.
     """
-    return _as_step_inputs(site_wide_values(site) | {"maxRemediations": "0"})
+    return _as_step_inputs(_site_wide_values(site) | {"maxRemediations": "0"})
 
 
 def _as_step_inputs(values: dict[str, str]) -> dict[str, str]:
     return {
-        "siteValues": format_settings({ALL_CLUSTERS: values}),
+        "siteValues": format_settings({_ALL_CLUSTERS: values}),
         "notifySecret": values.get("notifySecret", PLACEHOLDER_SECRET),
     }

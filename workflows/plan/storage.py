@@ -17,7 +17,7 @@ from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
 from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
 from workflows.live.insight import Insight, Level
-from workflows.site.storage_expansion import storage_entry_checks
+from workflows.site.storage_levels import storage_entry_checks
 
 CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 _ALL_NAMESPACES = ""

@@ -24,8 +24,8 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import INITIAL_TEMPLATE, START_TIME
-from workflows.site.forms import OBJECT_NAME, ConfigSection, Provider, Version
-from workflows.site.run_values import CONFIGURABLE_PARAMETERS, RunValues
+from workflows.site.sections.forms import OBJECT_NAME, ConfigSection, Provider, Version
+from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS, RunValues
 
 DEFAULT_POOL_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""

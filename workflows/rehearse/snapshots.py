@@ -5,7 +5,7 @@ from pathlib import Path
 from pydantic import ValidationError
 
 from workflows.rehearse.blueprint import Blueprint
-from workflows.site.forms import PATTERN_DESCRIPTIONS
+from workflows.site.sections.forms import PATTERN_DESCRIPTIONS
 from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
 from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from guards.checks.expression import CelMissing, find_compile_error
 from guards.shared.check_specs import Check, ObjectCheck, admin_secret_name
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from workflows.site.checks import Checks
-from workflows.site.clusters import Cluster, iter_pool_entries
-from workflows.site.forms import KeyPath, raise_validation_errors
 from workflows.site.keys import SiteKeys
-from workflows.site.storage_expansion import storage_checks
+from workflows.site.sections.checks import Checks
+from workflows.site.sections.clusters import Cluster, iter_pool_entries
+from workflows.site.sections.forms import KeyPath, raise_validation_errors
+from workflows.site.storage_levels import storage_checks
 
 
 def missing_cel_warning(site: SiteKeys) -> str:

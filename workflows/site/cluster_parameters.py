@@ -9,13 +9,12 @@ from guards.parameters import AutomaticRuns
 from guards.shared.check_specs import encode_checks
 from guards.shared.storage import encode_storage
 from guards.shared.volumes import encode_volumes
-from workflows.site.canary import CanaryConfig, encode_canary
 from workflows.site.check_levels import collect_cluster_checks
-from workflows.site.clusters import Cluster, iter_pool_entries
-from workflows.site.hook_parameter import hooks_parameter
+from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
-from workflows.site.storage_expansion import cluster_storage_entries, storage_waivers
-from workflows.site.volume_levels import volume_declarations
+from workflows.site.sections.clusters import Cluster, iter_pool_entries
+from workflows.site.sections.waits import CanaryConfig, encode_canary
+from workflows.site.storage_levels import cluster_storage_entries, storage_waivers, volume_declarations
 
 
 def explicit_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:

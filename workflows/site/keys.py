@@ -8,19 +8,33 @@ from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.parameters import Notify
-from workflows.site.canary import Approval, Soak
-from workflows.site.checks import Checks
-from workflows.site.clusters import RUN_PARAMETERS_SCHEMA, Cluster, Protect
-from workflows.site.forms import PYTHON_REFERENCE, SOPS_FILE_NAME, USER_NAME, ConfigSection, Provider, ServiceAccount
-from workflows.site.hooks import Hooks
-from workflows.site.installation import Argo, Backstop, Events, Hosts, Image, PingSecret, Remediation, SyncPeriod
-from workflows.site.notification import OptionalNotification
-from workflows.site.pods import PodTemplate
-from workflows.site.preconditions import Preconditions
-from workflows.site.run_values import RunValues
-from workflows.site.storage import StorageList
-from workflows.site.volumes import VolumesList
-from workflows.site.windows import WindowText
+from workflows.site.sections.checks import Checks
+from workflows.site.sections.clusters import RUN_PARAMETERS_SCHEMA, Cluster, Protect
+from workflows.site.sections.forms import (
+    PYTHON_REFERENCE,
+    SOPS_FILE_NAME,
+    USER_NAME,
+    ConfigSection,
+    Provider,
+    ServiceAccount,
+)
+from workflows.site.sections.hooks import Hooks
+from workflows.site.sections.installation import (
+    Argo,
+    Backstop,
+    Events,
+    Hosts,
+    Image,
+    OptionalNotification,
+    PingSecret,
+    Remediation,
+    SyncPeriod,
+)
+from workflows.site.sections.pods import PodTemplate
+from workflows.site.sections.preconditions import Preconditions
+from workflows.site.sections.run_values import RunValues
+from workflows.site.sections.storage import StorageList, VolumesList
+from workflows.site.sections.waits import Approval, Soak, WindowText
 
 
 class SiteKeys(ConfigSection):

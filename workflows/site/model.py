@@ -22,30 +22,28 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 from guards.shared.canary import parse_canary
 from guards.shared.hooks import Phase
 from guards.shared.text import short_repr
-from workflows.site.added_hooks import fields_with_added_hooks
+from workflows.site.added_hooks import HookFiles, as_hook, fields_with_added_hooks
 from workflows.site.check_levels import collect_cluster_checks, require_valid_checks
-from workflows.site.check_mistakes import find_lost_negations
-from workflows.site.checks import EXPORT_CONTEXT
 from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters
-from workflows.site.clusters import Cluster
 from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import format_errors, located_error, read_document
-from workflows.site.enforce_only import validate_enforce_only_keys
-from workflows.site.forms import PATTERN_DESCRIPTIONS, require_unique
-from workflows.site.hook_code import HookFiles, as_hook
-from workflows.site.hook_conflicts import require_valid_hooks
-from workflows.site.hook_levels import merge_phase_hooks
-from workflows.site.hook_parameter import hooks_parameter
-from workflows.site.hooks import Hook, Hooks
+from workflows.site.hook_levels import hooks_parameter, merge_phase_hooks, require_valid_hooks
 from workflows.site.keys import SiteKeys
-from workflows.site.patch_source import PatchSource, PatchSources
-from workflows.site.pools import Defaults, Pool
-from workflows.site.providers import require_supported_image_factory, validate_provider_keys
-from workflows.site.run_values import CONFIGURABLE_PARAMETERS
+from workflows.site.patches import PatchSource, PatchSources
+from workflows.site.sections.check_mistakes import find_lost_negations
+from workflows.site.sections.checks import EXPORT_CONTEXT
+from workflows.site.sections.clusters import Cluster
+from workflows.site.sections.forms import PATTERN_DESCRIPTIONS, require_unique
+from workflows.site.sections.hooks import Hook, Hooks
+from workflows.site.sections.pools import Defaults, Pool
+from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS
 from workflows.site.shorthand import expand_shorthands
-from workflows.site.storage_expansion import require_disjoint_storage
-from workflows.site.storage_hooks import storage_hooks
-from workflows.site.volume_levels import require_valid_volumes
+from workflows.site.storage_levels import require_disjoint_storage, require_valid_volumes, storage_hooks
+from workflows.site.unusable_keys import (
+    require_supported_image_factory,
+    validate_enforce_only_keys,
+    validate_provider_keys,
+)
 from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.mistakes import Mistake, format_validation_errors
 

@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from workflows.site.patch_reader import PatchReader
-from workflows.site.patch_source import PatchSource, PatchSources
+from workflows.site.patches import PatchReader, PatchSource, PatchSources
 from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.located import YamlNode
 from workflows.yamls.mistakes import Mistake

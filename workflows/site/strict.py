@@ -11,8 +11,8 @@ from guards.shared.canary import parse_canary, pool_key
 from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.strict import ScaleDownGatedPools
 from workflows.site.check_levels import collect_cluster_checks
-from workflows.site.clusters import Cluster
 from workflows.site.model import Site
+from workflows.site.sections.clusters import Cluster
 
 _EVERY_POOL = ""
 """The pool key of a soak time, a check or a hook that applies to the whole cluster."""

@@ -8,7 +8,7 @@ import yaml
 
 from guards.checks.expression import Expression
 from tests.guards.checks.test_expressions import NOW
-from workflows.site.checks import HealthCheck
+from workflows.site.sections.checks import HealthCheck
 
 PAGE = "".join((Path(__file__).parents[3] / name).read_text() for name in ("docs/checks.md", "docs/storage.md"))
 DOCUMENTS = [each for block in re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL) for each in yaml.safe_load_all(block)]

@@ -14,7 +14,7 @@ from tests.support.export.fixtures import tool  # noqa: F401 - the fixture
 from tests.support.export.hooked import written
 from tests.support.verify.trees import committed
 from workflows import Site, export
-from workflows.manifests.hook_pod import find_container_images
+from workflows.manifests.hooks.pods import find_container_images
 
 pytestmark = pytest.mark.thorough
 STORAGE = [{"kind": "rook", "disks": "kept"}, {"kind": "cloudnativepg", "disks": "wiped"}]

@@ -16,7 +16,7 @@ from guards.probes.successors import check_templates
 from tests.support.hosts.permissions import granted, site
 from tests.support.probes.talos_config import Configured, context, evaluated, script
 from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
-from workflows.manifests.preconditions import CLUSTER_WIDE, rbac_rules_by_namespace
+from workflows.manifests.checks import CLUSTER_WIDE, precondition_rules_by_namespace
 from workflows.site import Site
 
 JSON_DISK = operations(("replace", "/machine/install/disk", "/dev/sda"))
@@ -183,6 +183,6 @@ def test_talosctl_precondition_grants_no_right_to_the_servers_and_their_password
     document["preconditions"]["talosctl"] = {"tag": "v1.12.6"}
     enabled = Site.model_validate(document)
     assert granted(enabled) - granted(without) == {("", "deployments", "get")}
-    assert [each.resource_names for each in rbac_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"] == [
-        ("cabpt-controller-manager",)
-    ]
+    assert [
+        each.resource_names for each in precondition_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"
+    ] == [("cabpt-controller-manager",)]

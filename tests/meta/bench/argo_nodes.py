@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_hook_inputs
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage, storage_step_inputs
 from guards.storage.receipt import Receipt
-from workflows.manifests.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH
+from workflows.manifests.argo.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH
 
 ROOK = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")
 OSDS = 4

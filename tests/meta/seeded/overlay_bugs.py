@@ -6,7 +6,7 @@ Each would deploy something that differs from the config file, or block an Argo 
 from tests.meta.seeded.bug import Bug
 
 HOMELAB, ARGO_CD = "workflows/manifests/cluster.py", "workflows/manifests/argocd.py"
-V, H = "tests/workflows/manifests/test_overlays.py::", "tests/workflows/manifests/test_health.py::"
+V, H = "tests/workflows/manifests/kustomize/test_overlays.py::", "tests/workflows/manifests/test_health.py::"
 NEVER_BACK = H + "test_machine_deployment_is_healthy_throughout_rollout_so_next_wave_proceeds"
 UNKNOWN = H + "test_argo_cd_does_not_show_a_control_plane_as_healthy_if_it_is_stale_unknown_failed_or_paused"
 
@@ -16,42 +16,42 @@ BUGS = (
         HOMELAB,
         '_metadata(cluster, pool.name, wave="-1")',
         '_metadata(cluster, pool.name, wave="0")',
-        V + "test_argo_cd_sync_waves_apply_the_control_plane_after_the_workers",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_argo_cd_sync_waves_apply_the_control_plane_after_the_workers",
     ),
     Bug(
         "w-surge",
         HOMELAB,
         '"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}',
         '"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}',
-        V + "test_exported_pools_use_rolling_update_with_zero_surge",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_exported_pools_use_rolling_update_with_zero_surge",
     ),
     Bug(
         "w-control-plane-surge",
         HOMELAB,
         '"rollingUpdate": {"maxSurge": 0}}',
         '"rollingUpdate": {"maxSurge": 1}}',
-        V + "test_exported_pools_use_rolling_update_with_zero_surge",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_exported_pools_use_rolling_update_with_zero_surge",
     ),
     Bug(
         "w-template-keeps-its-name",
         HOMELAB,
         'json.dumps(_config("worker", pool), sort_keys=True).encode()',
         "b''",
-        V + "test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
     ),
     Bug(
         "w-reference-not-rewritten",
         HOMELAB,
         '                            "name": _config_name(pool),',
         '                            "name": pool.name,',
-        V + "test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_changing_talos_patches_renames_talos_config_template_but_scaling_does_not",
     ),
     Bug(
         "w-templates-pruned",
         HOMELAB,
         '"Prune=false"',
         '"PruneLast=true"',
-        V + "test_talos_config_templates_are_exempt_from_argo_cd_pruning",
+        "tests/workflows/manifests/kustomize/test_overlays.py::test_talos_config_templates_are_exempt_from_argo_cd_pruning",
     ),
     Bug(
         "h-gate",

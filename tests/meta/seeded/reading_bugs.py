@@ -73,7 +73,7 @@ BUGS = (
     Bug("any-group", ACCESS, "if not INFRA_GROUP_PATTERN.fullmatch(group):", "if not group:", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
     Bug("group-begins-well", ACCESS, "INFRA_GROUP_PATTERN.fullmatch(group)", "INFRA_GROUP_PATTERN.match(group)", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
     Bug("secrets-granted", ACCESS, ' or kind == "Secret"', "", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
-    Bug("template-of-others", "workflows/site/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
+    Bug("template-of-others", "workflows/site/sections/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
         "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
     Bug("first-kind-granted", SITE, "for provider in cluster.infrastructure]", "for provider in cluster.infrastructure[:1]]",
         "tests/workflows/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),

@@ -55,7 +55,7 @@ BUGS = (
     Bug("bus-last", TRIGGER, 'annotations={SYNC_WAVE: "0"}', 'annotations={SYNC_WAVE: "3"}', T + "test_sync_waves_order_event_bus_then_sensor_then_event_source"),
     Bug("bus-uninvited", TRIGGER, " if jetstream else []", "",
         "tests/workflows/exporter/test_golden.py::test_committed_overlay_matches_a_fresh_export"),
-    Bug("two-servers", "workflows/site/installation.py", "if self.replicas == 2:", "if False:", S + "[two buses]"),
+    Bug("two-servers", "workflows/site/sections/installation.py", "if self.replicas == 2:", "if False:", S + "[two buses]"),
     Bug("lost-deleting", UNATTENDED, "if generation.is_deleting:", "if False:", LEFT + "[deleting]"),
     Bug("lost-no-label", UNATTENDED, "if not generation.cluster_name:", "if False:", LEFT + "[no label]"),
     Bug("lost-has-run", UNATTENDED, "if has_run:", "if False:", LEFT + "[has its run]"),

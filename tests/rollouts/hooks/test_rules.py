@@ -15,7 +15,7 @@ from tests.support.hooks.argo import AFTER, ALL, BEFORE, END, START, Hooked
 from tests.support.rollouts.harness import CP, NEW, W
 from tests.support.rollouts.lab import SOAK, SOAKING, STABLE
 from tests.support.simulator import gaps
-from workflows.manifests.hook_values import SAMPLE_VALUES_BY_PHASE
+from workflows.manifests.hooks.values import SAMPLE_VALUES_BY_PHASE
 
 pytestmark = pytest.mark.thorough
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])

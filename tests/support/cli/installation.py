@@ -19,7 +19,7 @@ from guards.simulator.wire.render import render
 from tests.support.cli.fakeapi import not_found, status
 from tests.support.simulator.management import Management
 from workflows.exporter.overlay import render_overlay
-from workflows.manifests.admission import protection, protection_cel
+from workflows.manifests.admission import protection
 from workflows.site import Site
 
 Document = dict[str, Any]
@@ -102,8 +102,8 @@ class Installation(Management):
         rejected.
         """
         bound = any(_name(each).startswith(protection.binding_name("default", "")) for each in self.objects)
-        if method == "PUT" and bound and body["status"].get("message") == protection_cel.PROBE_MESSAGE:
-            return status(422, f"denied request: {protection_cel.PROBE_MESSAGE} rejected")
+        if method == "PUT" and bound and body["status"].get("message") == protection.PROBE_MESSAGE:
+            return status(422, f"denied request: {protection.PROBE_MESSAGE} rejected")
         code, answer = super().answer(method, path, body)
         for each in (each for each in self.objects if code == 200 and each["kind"] == "RolloutPermit"):
             if _name(each) == _name(answer):

@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from workflows.manifests import hooks
+from workflows.manifests.hooks import templates
 from workflows.site import Site
 from workflows.yamls import plain
 
@@ -35,4 +35,6 @@ def written(folder: Path, top: Any = None, code: str = "", cluster: Any = None, 
 
 
 def by_name(site: Site | Path) -> dict[str, Any]:
-    return {each["name"]: each for each in hooks.build_templates(site if isinstance(site, Site) else Site.load(site))}
+    return {
+        each["name"]: each for each in templates.build_templates(site if isinstance(site, Site) else Site.load(site))
+    }

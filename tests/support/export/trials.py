@@ -5,7 +5,7 @@ from typing import Any
 
 from tests.support.export.hooked import written
 from workflows import Site
-from workflows.manifests import hooks
+from workflows.manifests.hooks import templates
 from workflows.template import build_drill_template
 
 OWN = "USER-CODE"
@@ -35,4 +35,4 @@ def site_with(folder: Path, given: Any, code: str = KINDS, **more: Any) -> Site:
 
 
 def drill_of(site: Site) -> Any:
-    return build_drill_template(site, hooks.build_templates(site))
+    return build_drill_template(site, templates.build_templates(site))

@@ -14,8 +14,8 @@ from guards.shared.workload_access import AccessRule
 from tests.system.cluster.gate.lab import CLUSTER, ENDED
 from tests.system.cluster.management import Management, Object, Run, wait_for
 from workflows import Site, workflow_template
-from workflows.manifests import hooks
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.manifests.hooks import templates
+from workflows.site.storage_levels import cluster_storage_entries
 
 RBAC = "rbac.authorization.k8s.io"
 
@@ -71,7 +71,7 @@ class Steps:
         spec = {key: exported[key] for key in ("securityContext", "serviceAccountName")}
         spec |= {
             "entrypoint": "main",
-            "templates": [{"name": "main", "steps": [[step]]}, *hooks.build_templates(self.site)],
+            "templates": [{"name": "main", "steps": [[step]]}, *templates.build_templates(self.site)],
         }
         run = Run(self.management, f"step-{secrets.token_hex(3)}", self.namespace)
         self.apply("argoproj.io/v1alpha1", "Workflow", run.name, spec=spec)

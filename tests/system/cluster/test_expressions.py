@@ -10,7 +10,7 @@ import pytest
 from tests.support.export.hooked import EXAMPLE, written
 from tests.system.cluster.management import Management, Object, wait_for
 from tests.workflows.manifests.reading import part
-from workflows.manifests.rounds import ROUNDS_PER_BATCH
+from workflows.manifests.argo.rounds import ROUNDS_PER_BATCH
 from workflows.template import build
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

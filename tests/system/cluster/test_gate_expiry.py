@@ -16,7 +16,7 @@ from tests.support.admission.case import LATER, LEAVE, TOUCH, UPDATE, permit, sc
 from tests.system.cluster.admission import Answer, Gate, gated, path_of
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import ROOT, Management
-from workflows.manifests.admission.variables import EXPIRED_MESSAGE, NO_CLOCK_MESSAGE
+from workflows.manifests.admission.validations import EXPIRED_MESSAGE, NO_CLOCK_MESSAGE
 
 pytestmark = pytest.mark.cluster("capi")
 

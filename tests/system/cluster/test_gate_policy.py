@@ -24,7 +24,7 @@ from tests.system.cluster.admission_cases import play
 from tests.system.cluster.api import Object
 from tests.system.cluster.management import Management
 from workflows.cli import app
-from workflows.manifests.enforce_alerts import REJECTIONS_METRIC
+from workflows.manifests.monitoring import REJECTIONS_METRIC
 
 pytestmark = pytest.mark.cluster("capi")
 

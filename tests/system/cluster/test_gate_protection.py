@@ -20,7 +20,7 @@ from tests.system.cluster.api import Object
 from tests.system.cluster.gate.layout import Layout
 from tests.system.cluster.management import Management, wait_for
 from workflows.cli import app
-from workflows.manifests.admission import protection_cel
+from workflows.manifests.admission import protection
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -216,7 +216,7 @@ def create_cluster(gate: Gate) -> None:
 
 
 def probe(gate: Gate) -> Answer:
-    return gate.send("PATCH", gate.status_path, {"status": {"message": protection_cel.PROBE_MESSAGE}}, dry_run="All")
+    return gate.send("PATCH", gate.status_path, {"status": {"message": protection.PROBE_MESSAGE}}, dry_run="All")
 
 
 @contextmanager
@@ -224,7 +224,7 @@ def protected(management: Management, exempt: Object | None = None) -> Iterator[
     keys = {"protect": True, "parameters": {"maxConcurrentUnavailable": "2"}}
     with gated(management, exempt=exempt, a=keys) as gate:
         try:
-            until(lambda: probe(gate), f"{protection_cel.PROBE_MESSAGE} rejected")
+            until(lambda: probe(gate), f"{protection.PROBE_MESSAGE} rejected")
             yield gate
         finally:
             gate.label("disabled")
@@ -325,7 +325,7 @@ def test_pool_protection_policy_denies_deleting_a_pool_if_the_rollout_permit_is_
             create_pool(own, target)
         assert (Case(TALOS).play(own).code, Case(WORKERS).play(own).code) == (200, 403)
 
-        own.must("PATCH", path_of(own.permits[0]), {"metadata": {"labels": {protection_cel.BUDGET_LABEL: None}}})
+        own.must("PATCH", path_of(own.permits[0]), {"metadata": {"labels": {protection.BUDGET_LABEL: None}}})
         assert (Case(WORKERS).play(own).code, Case(WORKERS, to(0)).play(own).code, probe(own).code) == (200, 200, 200)
 
         own.must("DELETE", path_of(own.permits[0]))

@@ -7,12 +7,12 @@ from importlib.metadata import files
 import pytest
 
 from ci.image import build, debian
-from workflows.manifests import step_image
+from workflows.manifests.hooks import step_image
 
 
 def test_libraries_are_those_of_the_lock_file() -> None:
     locked = re.findall(r"^([\w.-]+)==", build.LOCK.read_text(), re.MULTILINE)
-    assert list(step_image.MODULES_BY_DISTRIBUTION) == locked, "update workflows/manifests/step_image.py"
+    assert list(step_image.MODULES_BY_DISTRIBUTION) == locked, "update workflows/manifests/hooks/step_image.py"
 
 
 @pytest.mark.parametrize("library", step_image.MODULES_BY_DISTRIBUTION)

@@ -11,7 +11,7 @@ from tests.support.connect.clusters import Object, item
 from tests.workflows.connect.conftest import World
 from workflows.init import found
 from workflows.site import SiteError, load
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.storage_levels import cluster_storage_entries
 
 pytestmark = pytest.mark.thorough
 

@@ -9,7 +9,7 @@ from tests.support.cli.enforced import CP, FIRST, Enforced
 from tests.support.cli.guarded import supervise
 from tests.support.simulator import permit_edits
 from tests.workflows.gate.test_gate import HOURS, open_gate
-from workflows.manifests.admission.protection_cel import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
+from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
 
 pytestmark = pytest.mark.thorough
 

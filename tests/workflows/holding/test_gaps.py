@@ -17,8 +17,8 @@ from tests.support.verify.topology import item
 from tests.support.verify.trees import CLUSTER, committed, newer, said, written
 from workflows.holding.policy import read_policy
 from workflows.manifests.admission import policy
-from workflows.manifests.admission.by_cluster import GatedDelete
 from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
+from workflows.manifests.admission.policy import GatedDelete
 from workflows.plan.document import of_files
 from workflows.site import Site, load
 

@@ -9,7 +9,8 @@ from guards.shared.hooks import Phase, select_hook_names
 from tests.workflows.library.test_simulate import ONE, TWO
 from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate
-from workflows.manifests import hooks, trials
+from workflows.manifests.hooks import templates as hooks
+from workflows.manifests.hooks import trials
 from workflows.plan.hooks import planned_hook_notices
 
 pytestmark = pytest.mark.thorough

@@ -12,7 +12,7 @@ from tests.workflows.manifests.test_filter import control_plane, passes
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
 from workflows.manifests.admission.health import build_health_checks
-from workflows.manifests.run_defaults import format_site_values
+from workflows.manifests.settings import format_site_values
 from workflows.sensor import trigger
 from workflows.site import Site
 

@@ -15,7 +15,7 @@ from workflows import export, template
 from workflows.exporter.overlay import render_initial_kustomizations, render_overlay
 from workflows.manifests import rbac
 from workflows.manifests.admission import objects
-from workflows.manifests.run_defaults import format_site_values
+from workflows.manifests.settings import format_site_values
 from workflows.site import Site
 
 BINDING, POLICY = "ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy"

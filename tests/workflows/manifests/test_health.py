@@ -13,8 +13,8 @@ from lupa.lua51 import LuaError
 
 from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object, health
+from workflows.manifests.admission import health as health_hints
 from workflows.manifests.admission import health as hints
-from workflows.manifests.admission import health_hints
 from workflows.site import Site
 
 KEY = "resource.customizations.health."

@@ -15,7 +15,7 @@ from tests.support.checks.config import METAL, query
 from tests.support.core.builders import old, parameters, snapshot
 from tests.support.probes.workers import Stored
 from workflows import template
-from workflows.manifests.preconditions import CLUSTER_WIDE, rbac_rules_by_namespace
+from workflows.manifests.checks import CLUSTER_WIDE, precondition_rules_by_namespace
 from workflows.plan.preconditions import evaluate_preconditions
 from workflows.site import Site, SiteError, load
 
@@ -51,7 +51,7 @@ def test_config_fails_to_load_if_the_disruption_budget_precondition_uses_the_adm
 def test_rbac_allows_listing_sidero_environments_only_if_images_precondition_is_enabled(
     tmp_path: Path, images: bool
 ) -> None:
-    found = rbac_rules_by_namespace(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
+    found = precondition_rules_by_namespace(loaded(tmp_path, references=True, images=images)).get(CLUSTER_WIDE, ())
     assert any(rule.allows("list", "metal.sidero.dev", "environments") for rule in found) is images
 
 

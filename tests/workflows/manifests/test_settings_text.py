@@ -22,7 +22,7 @@ from tests.support.export.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE, render_overlay
 from workflows.manifests import settings
-from workflows.manifests.run_defaults import format_site_values, values_by_cluster
+from workflows.manifests.settings import format_site_values, values_by_cluster
 from workflows.manifests.settings_text import format_settings
 from workflows.site import Site
 from workflows.yamls import plain

@@ -18,7 +18,7 @@ from workflows.plan.commit import PoolReduction
 from workflows.plan.document import of_files
 from workflows.plan.live_plan import build_live_plan
 from workflows.plan.model import Commits, Plan
-from workflows.site.clusters import Exempt
+from workflows.site.sections.clusters import Exempt
 
 
 def rejected(found: Plan | Commits) -> list[str]:

@@ -11,7 +11,7 @@ from guards.shared.check_specs import SECRETS_FOLDER, Check, decode_checks
 from tests.support.checks.config import METAL, POOL, query
 from workflows import template
 from workflows.manifests import rbac
-from workflows.manifests.checks import ROLE_NAME
+from workflows.manifests.checks import CHECKS_ROLE
 from workflows.site import Site, SiteError, load
 
 
@@ -221,7 +221,7 @@ def test_health_check_with_allow_empty_may_read_only_the_namespace_object_that_i
     checks = objects("a", cluster="management", allowEmpty=True, namespace="ops")
     site = loaded(tmp_path, checks, objects("b", cluster="management", allowEmpty=True))
     roles = [
-        each for each in rbac.build_manifests(site) if (each["kind"], each["metadata"]["name"]) == ("Role", ROLE_NAME)
+        each for each in rbac.build_manifests(site) if (each["kind"], each["metadata"]["name"]) == ("Role", CHECKS_ROLE)
     ]
     listed = {"apiGroups": ["ceph.rook.io"], "resources": ["cephclusters"], "verbs": ["list"]}
     assert {each["metadata"]["namespace"]: each["rules"] for each in roles} == {

@@ -11,11 +11,12 @@ from guards.shared.storage import WORKFLOW_ENV_VAR
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export
 from workflows.exporter.overlay import render_overlay
-from workflows.manifests import hooks, metadata, rbac
+from workflows.manifests import metadata, rbac
+from workflows.manifests.hooks import templates
 from workflows.manifests.metadata import STORAGE_ACCOUNT
 from workflows.rehearse.site_blueprint import blueprint_from_site
-from workflows.site.clusters import Exempt
-from workflows.site.hooks import RESERVED_ACCOUNTS
+from workflows.site.sections.clusters import Exempt
+from workflows.site.sections.hooks import RESERVED_ACCOUNTS
 
 BEFORE = "beforeMachine"
 
@@ -47,7 +48,7 @@ def test_config_is_invalid_if_two_pools_list_the_same_hooks_in_contradictory_ord
 
 @pytest.mark.thorough
 def test_config_without_hooks_exports_no_hook_templates_or_fields(site: Site, tmp_path: Path) -> None:
-    assert (hooks.build_templates(site), hooks.workflow_fields(site)) == ([], {})
+    assert (templates.build_templates(site), templates.workflow_fields(site)) == ([], {})
     assert render_overlay(Site.load(written(tmp_path, {BEFORE: []}))) == render_overlay(site)
 
 
@@ -114,7 +115,7 @@ def test_service_accounts_that_hooks_may_not_use_are_exactly_those_of_the_orches
 def test_storage_steps_may_read_the_workflow_that_their_pods_name(site: Site) -> None:
     document = site.model_dump(by_alias=True) | {"enforce": True}
     site = Site.model_validate(document | {"storage": [{"kind": "rook", "disks": "wiped"}]})
-    steps = [each for each in hooks.build_templates(site) if each["name"].startswith("hook-")]
+    steps = [each for each in templates.build_templates(site) if each["name"].startswith("hook-")]
     assert {each["serviceAccountName"] for each in steps} == {STORAGE_ACCOUNT} <= RESERVED_ACCOUNTS
     assert all(WORKFLOW_ENV_VAR in [each["name"] for each in step["container"]["env"]] for step in steps)
     (role,) = (role for role in rbac.list_bound_roles(site) if STORAGE_ACCOUNT in role.service_account_names)
@@ -213,7 +214,7 @@ def test_config_is_invalid_if_an_after_machine_hook_needs_the_result_of_a_missin
     pool = {"name": "storage", "hooks": {BEFORE: [DRAIN]}}
     after = {"afterMachine": [DRAIN | {"inputs": ["prepared"]}]}
     with pytest.raises(SiteError, match="any unlisted pool of cluster lab has no beforeMachine hook"):
-        hooks.build_templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
+        templates.build_templates(own_manifests(tmp_path, after, workers=[pool], exempt={"controlPlane": True}))
 
 
 @pytest.mark.thorough

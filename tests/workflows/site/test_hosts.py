@@ -9,7 +9,7 @@ from guards.kube.argo.applied import read_installed_parameters
 from guards.parameters import Parameters
 from guards.shared.naming import HOSTS_FOLDER, TALOS_FOLDER
 from tests.support.hosts.permissions import granted
-from workflows.manifests import hooks
+from workflows.manifests.hooks import templates
 from workflows.site import Site, SiteError, load
 from workflows.template import build, build_drill_template
 
@@ -74,7 +74,7 @@ def test_steps_and_drill_mount_the_configured_secret(tmp_path):
     config = site(tmp_path, REBOOT, "remediation: {talosSecret: own}")
     assert with_credential(build(config), "own") >= {"preflight", "control-plane", "workers"}
     assert "report" not in with_credential(build(config), "own")
-    assert with_credential(build_drill_template(config, hooks.build_templates(config)), "own")
+    assert with_credential(build_drill_template(config, templates.build_templates(config)), "own")
 
 
 def test_setting_does_not_enable_remediation_even_with_max_remediations(tmp_path):

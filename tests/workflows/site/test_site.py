@@ -11,7 +11,7 @@ import yaml
 
 from guards.kube.access import pluralize_kind
 from workflows.site import Site, SiteError, load, schema
-from workflows.site.forms import PATTERN_DESCRIPTIONS
+from workflows.site.sections.forms import PATTERN_DESCRIPTIONS
 
 
 @pytest.fixture

@@ -15,10 +15,10 @@ from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
 from tests.support.plan.enforced import planned
 from workflows import Site, SiteError, Storage
 from workflows.manifests import checks
-from workflows.manifests.run_defaults import format_site_values
+from workflows.manifests.settings import format_site_values
 from workflows.plan.markdown import render_markdown
 from workflows.plan.screen import render_plan
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.storage_levels import cluster_storage_entries
 
 ROOK, POSTGRES = {"kind": "rook", "disks": "wiped"}, {"kind": "cloudnativepg", "disks": "wiped"}
 EVERY = [{"kind": str(kind), "disks": str(disks)} for kind in StorageKind for disks in Disks]

@@ -5,7 +5,7 @@ from typing import Annotated
 import pytest
 from pydantic import Field, ValidationError, field_validator
 
-from workflows.site.forms import DNS_LABEL, PATTERN_DESCRIPTIONS, ConfigSection, Name
+from workflows.site.sections.forms import DNS_LABEL, PATTERN_DESCRIPTIONS, ConfigSection, Name
 from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.reading import parse_documents
 

@@ -12,9 +12,8 @@ from workflows.doctor.expected import HookTemplate, find_hook_needs, referenced_
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, STORAGE_CLASS
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.manifests.hook_needs import PodDependency
-from workflows.manifests.hook_pod import find_service_accounts
-from workflows.site.hooks import RESERVED_ACCOUNTS
+from workflows.manifests.hooks.pods import PodDependency, find_service_accounts
+from workflows.site.sections.hooks import RESERVED_ACCOUNTS
 
 
 def check_claims_and_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:

@@ -15,7 +15,7 @@ from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import POD, SECRET
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.site.installation import is_placeholder_image
+from workflows.site.sections.installation import is_placeholder_image
 
 _PULL_SECRET_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
 _MAX_CONDITIONS_SHOWN = 1

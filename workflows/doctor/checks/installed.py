@@ -14,7 +14,7 @@ from workflows.doctor.kinds import ALL_NAMESPACES, NAMESPACE, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests import rbac
 from workflows.manifests.differences import find_differing_paths
-from workflows.manifests.hook_stripping import strip_python_hooks
+from workflows.manifests.hooks.stripping import strip_python_hooks
 from workflows.submission.workflow import APPLY_COMMAND
 
 APPLY_MANAGEMENT_OVERLAY = "kubectl apply -k overlay/management/capi-rollout"

@@ -18,7 +18,7 @@ from workflows.holding.deployments import (
     has_feature_gate,
     read_image_version,
 )
-from workflows.site.storage_expansion import cluster_storage_entries
+from workflows.site.storage_levels import cluster_storage_entries
 
 CAPI_IMAGE = "cluster-api-controller"
 ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))

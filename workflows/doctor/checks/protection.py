@@ -21,8 +21,7 @@ from workflows.holding.deployments import read_flag, read_service_account
 from workflows.holding.evidence import EXPORT_HINT
 from workflows.live.gate import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
-from workflows.manifests.admission.protection import CORE_ACCOUNT
-from workflows.manifests.admission.protection_cel import BUDGET_LABEL, EXEMPT_ANNOTATION
+from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
 from workflows.verify.objects import AUTOSCALER_PREFIX
 

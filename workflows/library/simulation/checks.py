@@ -25,8 +25,8 @@ from guards.shared.text import printable
 from workflows.library.runs import RunError, resolve_target, translate_errors
 from workflows.library.simulation.arguments import find_cluster_entry, require_utc_time, select_checks
 from workflows.site import Site
-from workflows.site.check_mistakes import validate_selector
 from workflows.site.model import as_exportable_site
+from workflows.site.sections.check_mistakes import validate_selector
 
 T = TypeVar("T")
 _SELECTOR_TERM = re.compile(

@@ -28,8 +28,8 @@ from guards.shared.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall
-from workflows.manifests.hook_signature import accepts_keyword
-from workflows.manifests.hook_values import is_always_empty
+from workflows.manifests.hooks.program import accepts_keyword
+from workflows.manifests.hooks.values import is_always_empty
 from workflows.rehearse.surroundings import HookAttempt
 from workflows.site import Hook, Site
 
@@ -112,7 +112,7 @@ class SimulatedHooks:
         if key in self._stand_ins:
             arguments = set(inspect.signature(self._stand_ins[key]).parameters)
         else:
-            from workflows.manifests.hooks import load_hook_template  # loads Hera, which is slow
+            from workflows.manifests.hooks.templates import load_hook_template  # loads Hera, which is slow
 
             script = load_hook_template(self._site, phase, hook)["script"]
             arguments = _find_argument_names(script["source"])

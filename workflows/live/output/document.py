@@ -25,7 +25,7 @@ from workflows.live.progress import (
 )
 from workflows.live.run import SuspendedFor
 from workflows.live.situation import Situation
-from workflows.manifests.admission.protection_cel import BUDGET_LABEL
+from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.safeguards import find_disabled_safeguards
 
 

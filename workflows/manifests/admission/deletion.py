@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from guards.kube.access import CAPI_GROUP, CLUSTER
 from guards.shared.naming import KEY_PREFIX
 from workflows.manifests.admission import policy
-from workflows.manifests.admission.protection_cel import DELETE_FOR_MOVE_ANNOTATION
+from workflows.manifests.admission.protection import DELETE_FOR_MOVE_ANNOTATION
 from workflows.manifests.metadata import Manifest
 
 ALLOW_DELETION_ANNOTATION = f"{KEY_PREFIX}allow-deletion"

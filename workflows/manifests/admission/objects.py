@@ -12,8 +12,8 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
 from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
-from workflows.manifests.admission import crd, deletion, namespaces, policy, protection, protection_cel
-from workflows.manifests.admission.by_cluster import GatedDelete
+from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
+from workflows.manifests.admission.policy import GatedDelete
 from workflows.manifests.metadata import PART_OF_LABELS, SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, Site, strict
 
@@ -76,9 +76,9 @@ def build_rollout_permit(site: Site, cluster: Cluster) -> Manifest:
     metadata |= {"namespace": cluster.namespace, "labels": PART_OF_LABELS | {CLUSTER_LABEL: cluster.name}}
 
     if site.protects(cluster):
-        metadata["labels"][protection_cel.BUDGET_LABEL] = str(strict.unavailability_budget(site, cluster))
+        metadata["labels"][protection.BUDGET_LABEL] = str(strict.unavailability_budget(site, cluster))
         if cluster.exempt.keys:
-            metadata["annotations"][protection_cel.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
+            metadata["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
 
     if site.is_strict(cluster):
         metadata["labels"][SCALE_DOWN_STEP_LABEL] = str(strict.max_scale_down_step(site, cluster))

@@ -1,28 +1,71 @@
 """The specs of the gate's ValidatingAdmissionPolicy and its bindings.
 
 The policy rejects the write with which a controller begins to remove a machine, unless a permit allows that removal.
-Its rules are in `validations`, and the terms that they use in `variables`.
+Its rules are in `validations`.
+
+All clusters of a namespace share one policy, but they can have different control-plane providers and exempt pools.
+The expressions for those are built here. They test `variables.cluster`, the name of the request's cluster.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, permit_name, policy_name
+from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, UPDATE_IN_PROGRESS, permit_name, policy_name
 from guards.shared.policy_reply import GATES_DELETE_MARKER
-from workflows.manifests.admission import by_cluster, validations, variables
-from workflows.manifests.admission.by_cluster import GatedDelete
+from workflows.manifests.admission import validations
 from workflows.manifests.metadata import Manifest
 
 PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 _NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
 
+MAX_LISTED_CLUSTERS = 20
+"""The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
+
+With more clusters, a condition that holds for most of them lists only the exceptions.
+"""
+_NOT_GATED = ""
+"""Stands for the kind of a control plane that is not gated. It gives the prefix `/`, which no pool has."""
+
 
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
     """Return the `capi-rollout submit` command that rejection messages and alerts suggest for a cluster."""
     return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
+
+
+@dataclass(frozen=True, slots=True)
+class GatedDelete:
+    """The data that the admission policy needs to block one cluster's control-plane Machine deletions.
+
+    It is used if the cluster's control-plane provider begins a machine's removal by deleting the Machine object.
+    """
+
+    cluster_name: str
+    service_account: str
+    """The provider's ServiceAccount, as NAMESPACE/NAME."""
+    pre_terminate_annotation: str
+    """The annotation of the provider's pre-terminate hook on a Machine."""
+    remediates_itself: bool
+    """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
+
+    def build_condition(self, cluster_selector: str) -> str:
+        """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down.
+
+        `cluster_selector` is the CEL condition that selects the clusters with this provider.
+        """
+        clauses = [
+            cluster_selector,
+            f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
+            # When the whole control plane is deleted, the provider first removes its pre-terminate hook.
+            f"'{self.pre_terminate_annotation}' in oldObject.metadata.?annotations.orValue({{}})",
+        ]
+        if self.remediates_itself:  # a MachineHealthCheck needs no permit
+            clauses.append("!variables.remediating")
+        return "({})".format("\n  && ".join(clauses))
 
 
 def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
@@ -55,8 +98,8 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     cel_variables = _build_variables(clusters, control_planes, exempt, holds_scale_downs=holds_scale_downs)
     if deletes:
         resource_rules.append(resource_rule("DELETE", CAPI_GROUP, MACHINE.plural))
-        cel_variables["remediating"] = variables.IS_BEING_REMEDIATED
-        cel_variables["providerDeletes"] = by_cluster.provider_delete_condition(deletes, clusters)
+        cel_variables["remediating"] = validations.IS_BEING_REMEDIATED
+        cel_variables["providerDeletes"] = _provider_delete_condition(deletes, clusters)
 
     return {
         "failurePolicy": "Fail",
@@ -72,20 +115,20 @@ def _build_variables(
     clusters: Sequence[str], control_planes: Mapping[str, str] | None, exempt: Sequence[str], *, holds_scale_downs: bool
 ) -> dict[str, str]:
     """Return the policy's CEL variables by name, in the order in which they must be declared."""
-    cel_variables = variables.REQUEST | variables.CLOCK | variables.PERMISSION
+    cel_variables = validations.REQUEST | validations.CLOCK | validations.PERMISSION
     if control_planes:
-        cel_variables["startsUpdate"] = by_cluster.in_place_update_condition(control_planes, clusters)
+        cel_variables["startsUpdate"] = _in_place_update_condition(control_planes, clusters)
     else:
         cel_variables["startsUpdate"] = "false"
 
     if holds_scale_downs:
         # A variable can refer only to earlier ones, so `removesWorker` must move behind `held`.
         removes_in_rollout = cel_variables.pop("removesWorker")
-        cel_variables["held"] = variables.IS_SCALE_DOWN_HELD
-        cel_variables["removesWorker"] = f"{removes_in_rollout}\n{variables.OR_SCALES_DOWN}"
+        cel_variables["held"] = validations.IS_SCALE_DOWN_HELD
+        cel_variables["removesWorker"] = f"{removes_in_rollout}\n{validations.OR_SCALES_DOWN}"
 
     if exempt:
-        cel_variables["open"] += f"\n{by_cluster.exempt_pools_clause(exempt)}"
+        cel_variables["open"] += f"\n{_exempt_pools_clause(exempt)}"
     return cel_variables
 
 
@@ -105,7 +148,7 @@ def _build_validations(
     probe = dict(validations.REJECT_PROBE)
     if deletes:
         # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
-        is_delete_gated = by_cluster.cluster_condition([delete.cluster_name for delete in deletes], clusters)
+        is_delete_gated = _cluster_condition([delete.cluster_name for delete in deletes], clusters)
         probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE_MARKER}' : '')"
 
     rules = [
@@ -168,3 +211,69 @@ def resource_rule(operation: str, group: str, *resources: str) -> Manifest:
         "resources": list(resources),
         "scope": "Namespaced",
     }
+
+
+def _provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
+    """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
+    clusters_by_provider: dict[GatedDelete, list[str]] = {}
+    for delete in deletes:
+        provider = replace(delete, cluster_name="")  # without the cluster's name, equal providers compare equal
+        clusters_by_provider.setdefault(provider, []).append(delete.cluster_name)
+
+    clauses = [
+        provider.build_condition(_cluster_condition(names, clusters))
+        for provider, names in clusters_by_provider.items()
+    ]
+    return "\n|| ".join(clauses)
+
+
+def _cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
+    """Return a CEL expression that is true if the request's cluster is in `names`.
+
+    `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
+    expression instead excludes the remaining clusters, which is shorter.
+    """
+    if len(names) > max(MAX_LISTED_CLUSTERS, len(clusters) / 2):
+        excluded = sorted(set(clusters) - set(names))
+        return f"!({_cluster_condition(excluded, clusters)})" if excluded else "true"
+    return f"variables.cluster in {_format_cel_list(names)}"
+
+
+def _format_cel_list(names: Iterable[str]) -> str:
+    entries = ", ".join(f"'{name}'" for name in names)
+    return f"[{entries}]"
+
+
+def _exempt_pools_clause(pools: Sequence[str]) -> str:
+    """Return the clause that is appended to the variable `open` to admit every removal in the exempt pools.
+
+    Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
+    """
+    pool_list = _format_cel_list(pools)
+    return f"""\
+// Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
+|| (request.kind.kind == 'Machine' ? ['control-plane']
+  : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
+  .exists(pool, (variables.cluster + '/' + pool) in {pool_list})"""
+
+
+def _in_place_update_condition(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
+    """Return a CEL expression that matches the start of an in-place update in one of the gated control planes.
+
+    `control_planes` maps a cluster to the kind of its control plane. The expression looks that kind up in a CEL map. In
+    a large fleet, the most common kind becomes the default of the lookup, which keeps the map short.
+    """
+    kinds = {cluster: control_planes.get(cluster, _NOT_GATED) for cluster in clusters}
+    default_kind = _NOT_GATED
+    if len(clusters) > MAX_LISTED_CLUSTERS:
+        default_kind, _count = Counter(kinds.values()).most_common(1)[0]
+
+    entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
+    owner_prefix = f"'{default_kind}/'"
+    if entries:
+        owner_prefix = f"{{{entries}}}[?variables.cluster].orValue({owner_prefix})"
+    return f"""\
+// A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
+variables.pools.exists(pool, pool.startsWith({owner_prefix}))
+&& object.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()
+&& !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""

@@ -1,41 +1,137 @@
-"""The admission policies for `protect: true`. They reject deleting a pool that has machines, and scaling a pool down by
-more than the budget. `protect: strict` has its own limit for the pools whose scale-down it holds.
+"""The admission policies of `protect: true`, which reject deleting a pool that has machines, and large scale-downs.
+
+For example, with a budget of one, a pool of five machines may be scaled to four. Scaling it to three is rejected until
+the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`. `protect: strict` has its own
+limit for the pools whose scale-down it holds.
 
 There are two policies. The main one selects a cluster's objects by label. The scale subresource needs its own, because
 a Scale object has no labels. Both read the budget and the exempt pools from the RolloutPermit's metadata.
 
-For example, with a budget of one, a pool of five machines may be scaled to four. Scaling it to three is rejected until
-the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`.
-
-This module assembles the expressions of `protection_cel`, and gives each rule its rejection message.
+The API server evaluates a policy's CEL in three parts, and the constants below follow that order: match conditions
+select the request, variables name facts about it, and rules admit or reject it. `validations` explains the notation.
 
 `namespace` is that of the Clusters. `run_namespace` is that of the runs, and appears only in suggested commands.
 """
 
+import json
 from collections.abc import Iterable, Iterator
 
 from guards.kube.access import CAPI_GROUP, CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, permit_name
 from guards.shared.resources import MACHINE_DEPLOYMENTS
+from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import policy
-from workflows.manifests.admission.protection_cel import (
-    BUDGET_LABEL,
-    DELETE_RULE,
-    HELD_SCALE_DOWN_RULE,
-    NOT_DELETING,
-    POOL_VARIABLES,
-    PROTECTED,
-    REJECT_PROBE,
-    SAME_CLUSTER,
-    SCALE_DOWN_RULE,
-    STRICT_VARIABLES,
-    TOPOLOGY_RULE,
-    TOPOLOGY_VARIABLES,
-)
+from workflows.manifests.admission.validations import IS_SCALE_DOWN_HELD
 from workflows.manifests.metadata import Manifest
+
+BUDGET_LABEL = f"{KEY_PREFIX}protect"
+"""The RolloutPermit label whose value is the number of machines that one scale-down may remove.
+
+It is set for clusters with `protect: true`.
+"""
+EXEMPT_ANNOTATION = f"{KEY_PREFIX}exempt"
+"""The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
+PROBE_MESSAGE = "capi-rollout protection probe"
+"""A test value for a RolloutPermit's `status.message`.
+
+The protection policy always rejects it, so a dry run shows whether the policy is active.
+"""
+EXPIRING_OVERRIDE_NOTE = " An override that expires lifts no protection."
+
+DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
+"""The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
+
+_CLUSTER_NAME = f"params.metadata.name.substring({len(permit_name(''))})"
+"""The CEL expression for the cluster's name: the name of its RolloutPermit (`params`) without the prefix."""
+_KIND_BY_RESOURCE = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
+"""A CEL map from a pool's resource name, such as `machinedeployments`, to its kind."""
+
+# Match conditions. A policy ignores a request for which one of its conditions is false.
+_PROTECTED = {"name": "protected", "expression": f"params.metadata.?labels[?'{BUDGET_LABEL}'].hasValue()"}
+_NOT_DELETING = {"name": "not-deleting", "expression": "!has(oldObject.metadata.deletionTimestamp)"}
+_SAME_CLUSTER = {
+    "name": "same-cluster",
+    "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER_NAME}) in oldObject.?status.?selector.orValue('').split(',')",
+}
+
+# The CEL variables that the rules below read as `variables.NAME`. `before` and `after` are the pool's desired replicas
+# before and after the request. `open` is true if an override or an exemption lifts the pool's protection.
+_POOL_VARIABLES = {
+    "cluster": _CLUSTER_NAME,
+    "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
+    "overrides": """\
+// The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
+params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))""",
+    "exempt": f"params.metadata.?annotations[?'{EXEMPT_ANNOTATION}'].orValue('').split(',')",
+    "pools": f"""\
+// The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
+request.resource.resource in {_KIND_BY_RESOURCE}
+? [{_KIND_BY_RESOURCE}[request.resource.resource] + '/' + oldObject.metadata.name]
+: oldObject.metadata.?ownerReferences.orValue([])
+  .filter(o, o.kind == 'MachineDeployment').map(o, o.kind + '/' + o.name)""",
+    "clusterOpen": "('Cluster/' + variables.cluster) in variables.overrides",
+    "open": f"""\
+variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
+  || (pool.startsWith('MachineDeployment/') ? pool.replace('MachineDeployment/', '{Scope.WORKERS}/')
+    : '{Scope.CONTROL_PLANE}') in variables.exempt)""",
+    "before": "oldObject.?spec.?replicas.orValue(0)",
+    "after": "object.?spec.?replicas.orValue(0)",
+    "machines": """\
+// Machines that are still being deleted count, so quick small steps add up.
+oldObject.?status.?replicas.orValue(variables.before)""",
+}
+
+# `held` is true if the pool's scale-down needs a permit. `step` is how many machines one such scale-down may remove.
+_STRICT_VARIABLES = {
+    "held": IS_SCALE_DOWN_HELD,
+    "step": f"int(params.metadata.labels['{SCALE_DOWN_STEP_LABEL}'])",
+}
+
+# With a ClusterClass, a user deletes a pool by removing its entry from the Cluster's `spec.topology`. `dropped` lists
+# the protected entries that the request removes although they may still have machines.
+_TOPOLOGY_VARIABLES = {
+    "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
+    "settled": """\
+// The Cluster has no more workers than its topology lists. At v1beta1 the count is below status.v1beta2.
+[oldObject.?status.?v1beta2.?workers.?replicas.orValue(oldObject.?status.?workers.?replicas.orValue(-1))]
+  .all(n, n >= 0 && n <= variables.entries.map(e, int(e.?replicas.orValue(0))).sum())""",
+    "openNames": f"""\
+// The open and exempt MachineDeployments, without the random suffix that the topology controller appends.
+(variables.overrides.map(key, string(key).replace('MachineDeployment/', '{Scope.WORKERS}/')) + variables.exempt)
+  .filter(key, key.contains('-')).map(key, key.substring(0, key.lastIndexOf('-')))""",
+    "dropped": f"""\
+variables.entries
+  .filter(e, !object.?spec.?topology.?workers.?machineDeployments.orValue([]).exists(kept, kept.name == e.name))
+  .filter(e, e.?replicas.orValue(1) > 0 || !variables.settled)
+  .filter(e, !(('{Scope.WORKERS}/' + variables.cluster + '-' + e.name) in variables.openNames))""",
+}
+
+# A request is admitted only if each of these rules is true.
+_SCALE_DOWN_RULE = """\
+// A scale-down removes no more machines than the budget allows.
+request.operation != 'UPDATE' || variables.after >= variables.before
+|| variables.machines - variables.after <= variables.budget || variables.open"""
+_HELD_SCALE_DOWN_RULE = """\
+// A held scale-down removes no more machines than a run can permit in one write.
+request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
+|| variables.machines - variables.after <= variables.step || variables.open"""
+_DELETE_RULE = f"""\
+// A pool that has machines is deleted only with its Cluster, or by clusterctl move.
+request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
+|| oldObject.metadata.?annotations[?'{DELETE_FOR_MOVE_ANNOTATION}'].hasValue()"""
+_TOPOLOGY_RULE = """\
+// The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
+request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
+_REJECT_PROBE = {
+    "expression": (
+        f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'"
+    ),
+    "message": f"{PROBE_MESSAGE} rejected.{EXPIRING_OVERRIDE_NOTE}",
+    "reason": "Invalid",
+}
 
 CORE_ACCOUNT = "capi-manager"
 """The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
@@ -112,14 +208,14 @@ def policy_spec(
         *_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs),
         _deletion_validation(run_namespace, namespace),
         _topology_validation(run_namespace, namespace),
-        REJECT_PROBE,
+        _REJECT_PROBE,
     ]
 
     constraints = policy.match_constraints(namespace, clusters) | {"resourceRules": rules}
-    variables = POOL_VARIABLES | TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
+    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
     if holds_scale_downs:
-        variables |= STRICT_VARIABLES
-    return _assemble_spec(constraints, NOT_DELETING, variables, validations)
+        variables |= _STRICT_VARIABLES
+    return _assemble_spec(constraints, _NOT_DELETING, variables, validations)
 
 
 def _teardown_condition(core_user: str | None) -> str:
@@ -139,11 +235,11 @@ def scale_policy_spec(run_namespace: str, namespace: str, *, holds_scale_downs: 
     """
     rules = [policy.resource_rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
     constraints = policy.match_constraints(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
-    variables = dict(POOL_VARIABLES)
+    variables = dict(_POOL_VARIABLES)
     if holds_scale_downs:
-        variables |= STRICT_VARIABLES
+        variables |= _STRICT_VARIABLES
     validations = list(_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs))
-    return _assemble_spec(constraints, SAME_CLUSTER, variables, validations)
+    return _assemble_spec(constraints, _SAME_CLUSTER, variables, validations)
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
@@ -181,12 +277,12 @@ def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_d
             f"{cause_start} {_embed('variables.step')} at once (protect: strict). "
             f"Scale down in steps, and after each one let a run remove its machines ({submit})"
         )
-        yield _validation(HELD_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
+        yield _validation(_HELD_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
     cause = (
         f"{cause_start} {_embed('variables.budget')} at once (maxConcurrentUnavailable). "
         "Scale down in steps, each after the previous machines are gone"
     )
-    yield _validation(SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
+    yield _validation(_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
 
 
 def _deletion_validation(run_namespace: str, namespace: str) -> Manifest:
@@ -194,14 +290,14 @@ def _deletion_validation(run_namespace: str, namespace: str) -> Manifest:
         f"{_embed('request.kind.kind')} {_embed('oldObject.metadata.name')} has {_embed('variables.machines')} "
         "machine(s), and deleting it removes them all at once"
     )
-    return _validation(DELETE_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
+    return _validation(_DELETE_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
 
 
 def _topology_validation(run_namespace: str, namespace: str) -> Manifest:
     entry = _embed("variables.dropped[0].name")
     topology_pool = deployment_name_lookup(namespace, _CLUSTER_TEXT, entry)
     cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
-    return _validation(TOPOLOGY_RULE, cause, run_namespace, namespace, pool=topology_pool)
+    return _validation(_TOPOLOGY_RULE, cause, run_namespace, namespace, pool=topology_pool)
 
 
 def _validation(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
@@ -218,7 +314,7 @@ def _assemble_spec(
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": policy.PERMIT_API_VERSION, "kind": ROLLOUT_PERMIT.name},
         "matchConstraints": constraints,
-        "matchConditions": [dict(PROTECTED), dict(condition)],
+        "matchConditions": [dict(_PROTECTED), dict(condition)],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
         "validations": [dict(validation) for validation in validations],
     }

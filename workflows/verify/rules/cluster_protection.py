@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
 from guards.shared.strict import SCALE_DOWN_STEP_LABEL
-from workflows.manifests.admission import deletion, protection, protection_cel
+from workflows.manifests.admission import deletion, protection
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object, may_be_same_namespace
 from workflows.verify.rules.removed_objects import NAMESPACE_KIND, is_same_cluster
@@ -48,7 +48,7 @@ def _is_gate_disabled(tree: Tree, applier: Applier, namespace: str) -> bool:
 
 def _find_permit_labels(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Iterator[Safeguard]:
     for owner, permit in _find_by_name(tree, applier, permit_name(cluster)):
-        for key in (protection_cel.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
+        for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
             if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
                 yield Safeguard(owner.identity, permit.kind, key)
 

@@ -14,7 +14,7 @@ from tests.system.cluster.disturbed import kill_step
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.lab import CP, DB, WEB, Lab, NewLab, scope_of
 from tests.system.cluster.management import wait_for
-from workflows.manifests.admission.variables import EXPIRED_MESSAGE
+from workflows.manifests.admission.validations import EXPIRED_MESSAGE
 
 pytestmark = pytest.mark.cluster("capi")
 CONTROLLERS = {CP: "cacppt", WEB: "core"}

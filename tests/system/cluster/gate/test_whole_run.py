@@ -13,7 +13,7 @@ from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.system.cluster.gate.hooked import calls, hooks
 from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab
 from tests.system.cluster.management import LabFailed, Object, Run, played_well
-from workflows.manifests.rounds import ROUNDS_PER_BATCH
+from workflows.manifests.argo.rounds import ROUNDS_PER_BATCH
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -1,0 +1,58 @@
+"""The Argo template of a `rollout()` step in a user's own Workflow.
+
+The step submits a run for a cluster and waits for its result. Its pod runs `guards.runner.submitter.run_submit`.
+"""
+
+import json
+
+from hera.workflows import Parameter
+
+from guards.exits import Exit
+from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.naming import SUBMITTER_ACCOUNT
+from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT, SUBMIT_VERB
+from workflows.manifests.argo import steps
+from workflows.manifests.argo.isolated import Script, isolate_hera_context
+from workflows.site import Site
+
+TEMPLATE_NAME = "capi-rollout"
+CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
+"""The run parameters that follow from the step's input `cluster`."""
+
+
+@isolate_hera_context
+def build_submit_template(site: Site) -> Script:
+    """Return the template that all rollout steps of a Workflow share."""
+    # `cluster` may be an Argo expression. `clusters` lists the Clusters that it may name.
+    inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
+    for spec in USER_PARAMETER_SPECS:
+        if spec.name not in CLUSTER_PARAMETERS:
+            inputs.append(Parameter(name=spec.name, default=""))
+    fixed_inputs = steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"}
+    inputs += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
+
+    outputs = [
+        steps.file_output(RUN_OUTPUT, default=""),
+        steps.file_output(EXIT_CODE_OUTPUT, default=str(int(Exit.BUG))),
+        steps.file_output(FINDINGS_OUTPUT, default="[]"),
+    ]
+
+    # The user's Workflow does not have the pod settings of a run, so they are set on the template.
+    pod = steps.shared_pod_settings(site)
+    pull_secrets = [{"name": name} for name in pod["image_pull_secrets"] or ()]
+    return steps.build_guards_script(
+        site,
+        SUBMIT_VERB,
+        inputs,
+        name=TEMPLATE_NAME,
+        title=None,  # the Argo UI shows the name of the user's step
+        outputs=outputs,
+        retry_strategy=steps.STEP_RETRY_STRATEGY,
+        service_account_name=SUBMITTER_ACCOUNT,
+        automount_service_account_token=True,
+        pod_security_context=pod["security_context"],
+        node_selector=pod["node_selector"],
+        tolerations=pod["tolerations"],
+        priority_class_name=pod["pod_priority_class_name"],
+        pod_spec_patch=json.dumps({"imagePullSecrets": pull_secrets}) if pull_secrets else None,
+    )
