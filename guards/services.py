@@ -14,8 +14,7 @@ from guards.kube.api.client import Client
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Notify, Parameters
 from guards.probes.context import ProbeTools
-from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver
-from guards.runner.secret_url import SecretUrl
+from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.check_specs import SECRETS_FOLDER, decode_checks
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
 from guards.shared.suspension import WAIT_STEP

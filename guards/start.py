@@ -86,8 +86,7 @@ def _run_subcommand(command: Command, client: Client, journal: Journal, stop: th
 
             result = run_verdict(client, clock, journal, parameters)
         case _ if command.subcommand == DRILL_STEP:
-            from guards.drill.evaluators import build_evaluators
-            from guards.drill.examine import Drill
+            from guards.drill.examine import Drill, build_evaluators
 
             tools = build_probe_tools(parameters, client, stop)
             checks = build_evaluators(parameters, client.connection, tools.secrets)

@@ -1,1 +1,5 @@
-"""Try a run's checks and hooks before any machine is removed: the steps of a drill, and the verdict on the trials."""
+"""Try a run's checks and hooks before any machine is removed.
+
+`examine` tries everything but the hooks, and `calls` builds their inputs. `verdict` then waits for the hooks' pods.
+Both steps report `rows`.
+"""

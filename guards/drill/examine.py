@@ -3,37 +3,57 @@
 A drill is a Workflow that shows whether a run could work, without removing a machine. It runs in a pod so that it has a
 run's network, Secrets and permissions. Each thing that it tries becomes one row of a table.
 
+A *probe* evaluates preconditions that need more than the snapshot, such as whether the images exist. Its outcomes list
+only what is wrong, skipped or worth a warning, so a probe without outcomes has passed.
+
 Hooks need pods of their own, so this step only prepares their inputs, and a later step tries them.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from guards.checks.credentials import SecretReader
+from guards.checks.evaluator import Evaluator
+from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
 from guards.checks.outcome import CheckOutcome, CheckState
+from guards.checks.session import WorkloadCluster
+from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
 from guards.core.model import Snapshot
+from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
 from guards.core.rollout.rules.requirements import check_provider
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.drill.calls import build_trial_call
-from guards.drill.evaluators import CONNECT_COMMAND
-from guards.drill.preconditions import precondition_rows
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines, summarize_rows
 from guards.exits import Exit
+from guards.kube.api.endpoint import Connection
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
+from guards.probes.prober import Prober
 from guards.runner.notifier import Receiver
+from guards.shared.check_specs import decode_checks
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes
+from guards.shared.sentences import format_with_remedies
 from guards.shared.trials import ROWS_OUTPUT
+from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
+from guards.workloads.monitor import make_session_factory
+from guards.workloads.reader import require_access
 
 PARALLEL_CHECKS = 4
+
+MAX_CAUSES = 5
+"""The number of causes that one precondition's row lists."""
+
+_CONNECT_COMMAND = "capi-rollout connect"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +79,7 @@ class Drill:
             snapshot = observer.poll(observer.polled_kinds)
             rows = [
                 self._cluster_row(snapshot),
-                *precondition_rows(self.cluster, self.tools, self.parameters, snapshot),
+                *_precondition_rows(self.cluster, self.tools, self.parameters, snapshot),
             ]
             journal.write_outputs({CALL_PARAMETER: build_trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
@@ -96,7 +116,7 @@ class Drill:
         if outcome.state is not CheckState.FAILING:
             detail = f"cannot be evaluated from a pod: {detail}"
         command = "capi-rollout doctor"
-        if CONNECT_COMMAND in detail:  # the message itself recommends it
+        if _CONNECT_COMMAND in detail:  # the message itself recommends it
             command = cli_hint("connect", self.parameters.cluster_name, self.parameters.cluster_namespace)
         return DrillRow(title, "bad", detail, next=command)
 
@@ -110,3 +130,116 @@ class Drill:
             command = f"kubectl -n {self.parameters.workflow_namespace} describe secret {self.parameters.notify_secret}"
             return DrillRow("notification", "bad", send_error, next=command)
         return DrillRow("notification", "good", f"{self.receiver.form} accepted a test message")
+
+
+def _precondition_rows(
+    cluster: ManagementCluster, tools: ProbeTools, parameters: Parameters, snapshot: Snapshot
+) -> Iterator[DrillRow]:
+    """Yield a row for each enabled probe, and for each unmet precondition that needs no probe.
+
+    The probes examine every pool, including those that are up to date.
+    """
+    if not parameters.enforce:
+        return
+
+    probes = parse_probes(parameters.preconditions)
+    prober = Prober(cluster, parameters, probes, tools, evaluates_all_pools=True)
+    snapshot = prober.with_results(snapshot)
+    for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
+        yield _probe_row(parameters, probe, outcomes)
+
+    poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
+    for outcome in unmet_preconditions(poll):
+        has_probe = any(outcome.rule in rules for rules in RULES_BY_PROBE.values())
+        if not has_probe:
+            title = f"precondition {outcome.rule}"
+            yield DrillRow(title, "bad", outcome_to_finding(outcome).text, next=_command("plan", parameters))
+
+
+def _probe_row(parameters: Parameters, probe: Probe, outcomes: Sequence[PreconditionOutcome]) -> DrillRow:
+    """Summarize a probe's outcomes in one row. Show failures, or else skipped checks, or else warnings."""
+    failures = []
+    skipped = []
+    warnings = []
+    for outcome in outcomes:
+        if is_waived(parameters.waive, outcome.rule, outcome.object_name):
+            continue
+        if outcome.is_warning and probe in PER_MACHINE_PROBES:
+            # A storage probe warns about a rule that it has evaluated and found met, so the row still passes.
+            warnings.append(f"warning: {format_with_remedies(outcome.message, outcome.remedies)}")
+        elif outcome.status is Status.SKIPPED:
+            skipped.append(f"not checked: {outcome.message}")
+        else:
+            failures.append(_describe_failure(outcome))
+
+    title = f"precondition {probe}"
+    if failures:
+        verb = "connect" if _CONNECT_COMMAND in failures[0] else "plan"  # follow the advice in the message
+        return DrillRow(title, "bad", _list_causes(failures), next=_command(verb, parameters))
+    if skipped:
+        return DrillRow(title, "unknown", _list_causes(skipped), next=_command("plan", parameters))
+    if warnings:
+        return DrillRow(title, "good", f"met for every pool\n{_list_causes(warnings)}")
+    if outcomes:  # none was listed above, so all are waived
+        return DrillRow(title, "good", f"met for every pool; {len(outcomes)} waived")
+    return DrillRow(title, "good", "met for every pool")
+
+
+def _describe_failure(outcome: PreconditionOutcome) -> str:
+    cause = outcome_to_finding(outcome)
+    if outcome.rule == "unguarded-volume":
+        # The same volume is reported for every pool. Without the pool's name, the duplicates merge into one line.
+        cause = replace(cause, subject="")
+    return str(cause)
+
+
+def _list_causes(causes: list[str]) -> str:
+    """Return the distinct causes, one per line, and count those beyond `MAX_CAUSES`."""
+    distinct = list(dict.fromkeys(causes))
+    shown = distinct[:MAX_CAUSES]
+    if len(distinct) > MAX_CAUSES:
+        shown.append(f"and {len(distinct) - MAX_CAUSES} more")
+    return "\n".join(shown)
+
+
+def _command(verb: str, parameters: Parameters) -> str:
+    return cli_hint(verb, parameters.cluster_name, parameters.cluster_namespace)
+
+
+def build_evaluators(
+    parameters: Parameters, management: Connection, secrets: SecretReader
+) -> dict[str, Callable[[], CheckOutcome]]:
+    """Return a function for each check to try, by the title of its row.
+
+    Besides the user's checks, these test the access to heartbeats and workloads, if a run would need it.
+    """
+    namespace = parameters.cluster_namespace
+    name = parameters.cluster_name
+
+    evaluators: dict[str, Callable[[], CheckOutcome]] = {}
+    # A run reads heartbeats only if `connect` has marked the cluster with this key.
+    if parameters.enforce and secrets(KUBECONFIGS_SECRET, connected_marker_key(namespace, name)) is not None:
+        evaluators["heartbeats"] = lambda: _check_heartbeat_access(parameters, secrets)
+    if parameters.compares_workloads:
+        evaluators["precondition workloads"] = lambda: _check_workload_access(parameters, secrets)
+    for check in decode_checks(parameters.checks):
+        evaluators[f"check {check}"] = Evaluator(check, namespace, name, management, secrets)
+    return evaluators
+
+
+def _check_heartbeat_access(parameters: Parameters, secrets: SecretReader) -> CheckOutcome:
+    try:
+        leases = list_leases(WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets))
+    except LEASE_READ_ERRORS as error:
+        return CheckOutcome(CheckState.UNKNOWN, str(error))
+    return CheckOutcome(CheckState.PASSING, f"read {len(leases)} Node Leases")
+
+
+def _check_workload_access(parameters: Parameters, secrets: SecretReader) -> CheckOutcome:
+    try:
+        open_session = make_session_factory(parameters, secrets)
+        with open_session() as client:
+            require_access(client)
+    except LEASE_READ_ERRORS as error:
+        return CheckOutcome(CheckState.UNKNOWN, f"{error}; if access is missing, run `{_CONNECT_COMMAND}`")
+    return CheckOutcome(CheckState.PASSING, "may read the pods and their owners")

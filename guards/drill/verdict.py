@@ -1,34 +1,76 @@
 """The subcommand `verdict`, which waits for the trials of the hooks and reports their result.
 
-A *trial* starts a hook's pod before any machine is removed. This pod runs beside the trials instead of after them,
-because a trial's pod may never be scheduled. Argo enforces the timeout of such a pod only when something else in the
-Workflow changes, and the end of this pod provides that change.
+A *trial* starts a hook's pod before any machine is removed, to find faults such as a missing Secret. A hook that
+supports `dry_run` is really called, while for other hooks the pod only starts (see `TrialMethod`). `parameters.call`
+names the trials that Argo was asked to start, and each becomes one *row* of the result table. The evidence is the
+message on the pod's *node*, which here is an entry of the Workflow's `status.nodes`, not a Kubernetes Node.
 
-Trials take place in a real run with `tryHooks`, and in a *drill*: a Workflow that tests the preconditions, checks and
-hooks without replacing a machine. Each test becomes a *row* of the result table. A *node* here is a step in the
-Workflow's status, not a Kubernetes Node.
+This pod runs beside the trials instead of after them, because a trial's pod may never be scheduled. Argo enforces the
+timeout of such a pod only when something else in the Workflow changes, and the end of this pod provides that change.
+
+A *drill* (`parameters.drill`) only tests a run's setup, so it reports the failure and its fix. A real run with
+`tryHooks` ends here if a hook cannot start, so its message also says how to submit it again.
 """
 
+import re
+import shlex
 from collections.abc import Iterator
+from datetime import datetime, timedelta
 
-from guards.core.verdict import Result
-from guards.drill.result import build_result, is_sidecar_trial
-from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows
-from guards.drill.trials import build_trial_rows
+from guards.core.verdict import Finding, Result
+from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows, summarize_rows
+from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.event_output import get_output
-from guards.kube.argo.nodes import list_argo_nodes
+from guards.kube.argo.event_output import get_input, get_output
+from guards.kube.argo.nodes import FAILED_PHASES, list_argo_nodes, sort_by_start_time
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
 from guards.kube.errors import KubeError, Unreachable
-from guards.kube.fields import get_str
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, TRY_TEMPLATE
+from guards.parameters import SCOPES
+from guards.shared.cli_hints import cli_hint
+from guards.shared.hooks import CALL_PARAMETER, HOOK_TEMPLATE_PREFIX, hook_names_in_call
+from guards.shared.log_tail import flatten_hook_message
+from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.text import printable
+from guards.shared.trials import (
+    DRILL_STEP,
+    ROWS_OUTPUT,
+    SIDECAR_TRIAL,
+    TRIAL_LABEL,
+    TRY_TEMPLATE,
+    Trial,
+    TrialMethod,
+    parse_trials,
+)
 from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0
 USUAL_START_SECONDS = 10.0
 """The seconds that a pod may be pending before its Events are read."""
+
+STUCK_POD_GRACE = timedelta(seconds=30)
+"""How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""
+
+_SUCCESS_TEXTS = {
+    TrialMethod.CALLED: "called with dry_run",
+    TrialMethod.IMPORTS: "not called: its pod starts with its mounts, and its imports are found",
+    TrialMethod.STARTED: "not called: its pod starts with its mounts; its command was replaced",
+    TrialMethod.STORAGE: "tried with the read-only account; a run verifies any other before each machine",
+    TrialMethod.SIDECAR: "its pod starts",
+}
+"""The text of a successful trial's row, by method."""
+_SKIP_REASONS = {
+    TrialMethod.REFERENCE: "not tried: a templateRef is never started",
+    TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
+}
+"""The text of the row of a hook that cannot be tried, by method."""
+
+_EXPORT_COMMAND = "capi-rollout export"
+_MAX_MESSAGE_CHARS = 1_200
+_EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
+"""Matches Argo's message for a failed container, as in `main: Error (exit code 1): TEXT`, and captures the text."""
 
 
 def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters) -> Result:
@@ -40,14 +82,14 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
 
     journal.write_outputs({ROWS_OUTPUT: encode_rows(rows)})
     journal.print_table(line for line, _ in format_table_lines(rows))
-    return journal.finish(clock.now(), build_result(workflow, rows, parameters))
+    return journal.finish(clock.now(), _build_result(workflow, rows, parameters))
 
 
 def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
-    expects_drill_rows = parameters.drill and not is_sidecar_trial(parameters)
+    expects_drill_rows = parameters.drill and not _is_sidecar_trial(parameters)
 
     def may_need_explanation(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
@@ -64,7 +106,7 @@ def _wait_for_rows(
         else:
             nodes = list_argo_nodes(explain_unstarted_pods(cluster, workflow, may_need_explanation))
             drill_rows = _rows_of_drill_step(nodes)
-            trial_rows = build_trial_rows(nodes, parameters, clock.now())
+            trial_rows = _build_trial_rows(nodes, parameters, clock.now())
             awaits_drill_step = expects_drill_rows and not drill_rows
             if trial_rows is not None and not awaits_drill_step:
                 return workflow, drill_rows + trial_rows
@@ -86,3 +128,202 @@ def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
     for node in nodes:
         if get_str(node, "type") == "Pod" and get_str(node, "message").startswith(CANNOT_START_PREFIX):
             yield f"{get_str(node, 'displayName')}: {get_str(node, 'message')}"
+
+
+def _build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
+    """Return a row for each trial in the call, or None while one is undecided."""
+    trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
+    hook_names = hook_names_in_call(parameters.call)
+    known_trials = [trials_by_name[name] for name in hook_names if name in trials_by_name]
+    trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
+
+    pods_by_template = _latest_pod_by_template(nodes)
+    rows_by_name = {}
+    for trial in trials_with_pods:
+        if trial.template not in pods_by_template:
+            continue
+        if row := _row_from_pod(trial, pods_by_template[trial.template], parameters, now):
+            rows_by_name[trial.name] = row
+
+    if _expects_more_results(trials_with_pods, pods_by_template, rows_by_name) and not _have_trials_ended(
+        nodes, parameters.call
+    ):
+        return None
+    return [
+        rows_by_name.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in hook_names
+    ]
+
+
+def _expects_more_results(
+    trials: list[Trial], pods_by_template: dict[str, Object], rows_by_name: dict[str, DrillRow]
+) -> bool:
+    """Return whether a trial that has no row yet may still get one."""
+    started = [trial for trial in trials if trial.template in pods_by_template]
+    if any(trial.name not in rows_by_name for trial in started):
+        return True
+    # A trial can count as failed while its pod is still Pending. Argo keeps waiting for that pod, so the pods of
+    # later trials may never be created.
+    if any(get_str(pods_by_template[trial.template], "phase") == "Pending" for trial in started):
+        return False
+    return len(rows_by_name) < len(trials)
+
+
+def _latest_pod_by_template(nodes: list[Object]) -> dict[str, Object]:
+    pods = [node for node in sort_by_start_time(nodes) if get_str(node, "type") == "Pod"]
+    return {get_str(node, "templateName"): node for node in pods}
+
+
+def _have_trials_ended(nodes: list[Object], call: str) -> bool:
+    """Return whether Argo has finished the template that runs the trials of this call."""
+    for node in nodes:
+        runs_these_trials = get_str(node, "templateName") == TRY_TEMPLATE and get_input(node, CALL_PARAMETER) == call
+        if runs_these_trials and get_str(node, "phase") in ("Succeeded", *FAILED_PHASES):
+            return True
+    return False
+
+
+def _row_from_pod(trial: Trial, pod: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
+    """Return the result of a trial that has a pod, or None while it is undecided."""
+    message = get_str(pod, "message")
+    pending_time = pending_duration(pod, now)
+    if get_str(pod, "phase") == "Succeeded":
+        detail = _SUCCESS_TEXTS[trial.method]
+        if trial.method is TrialMethod.STORAGE and get_output(pod, "result"):
+            detail += "\n" + get_output(pod, "result")
+        return DrillRow(trial.title, "good", detail)
+
+    is_stuck = message.startswith(CANNOT_START_PREFIX) and pending_time > STUCK_POD_GRACE
+    is_stuck_in_drill = parameters.drill and is_stuck
+    has_failed = get_str(pod, "phase") in FAILED_PHASES
+    has_timed_out = pending_time.total_seconds() > trial.seconds
+    if has_failed or is_stuck_in_drill or has_timed_out:
+        cause, next_command = _diagnose_failure(trial, pod, parameters)
+        return DrillRow(trial.title, "bad", cause, next=next_command)
+    return None
+
+
+def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
+    """Return the row of a hook that the template lacks, that cannot be tried, or whose pod never finished."""
+    if trial is None:
+        cause = "this WorkflowTemplate does not have the hook; export and sync"
+        return DrillRow(name, "bad", cause, next=_EXPORT_COMMAND)
+    if reason := _SKIP_REASONS.get(trial.method):
+        return DrillRow(trial.title, "unknown", reason, next="capi-rollout doctor")
+    command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
+    return DrillRow(trial.title, "bad", "its trial has no result; fix any other failure first", next=command)
+
+
+def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple[str, str]:
+    """Return the cause of a failed trial, and the next command."""
+    message = printable(flatten_hook_message(get_str(node, "message")), _MAX_MESSAGE_CHARS)
+    kubectl = f"kubectl -n {parameters.workflow_namespace}"
+    pod_selector = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{TRIAL_LABEL}={trial.name}"
+    logs_command = f"{kubectl} logs {pod_selector} -c main --tail=-1"
+
+    # The container ran, and exited with a message. Check this first, because the hook's own output may contain
+    # phrases such as "is forbidden", which would be mistaken below for a problem with its pod.
+    if exit_message := _EXIT_MESSAGE.match(message):
+        error_text = exit_message[1]
+        if trial.method is TrialMethod.IMPORTS:
+            return f"{error_text}; give the hook an image that has it", _EXPORT_COMMAND
+        if trial.method is TrialMethod.STORAGE:
+            suggested_command = get_output(node, "result")
+            return error_text, suggested_command or logs_command
+        if trial.method is TrialMethod.CALLED:
+            return f"called with dry_run, and failed: {message}", logs_command
+
+    if diagnosis := _diagnose_setup(trial, message, kubectl, parameters):
+        return diagnosis
+
+    # The pod has not started for another reason.
+    if message.startswith(CANNOT_START_PREFIX):
+        return message, f"{kubectl} describe pod {pod_selector}"
+    if get_str(node, "phase") == "Pending":
+        return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
+
+    attempt = "called with dry_run" if trial.method is TrialMethod.CALLED else "its pod started"
+    return f"{attempt}, and failed: {message}", logs_command
+
+
+def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: VerdictParameters) -> tuple[str, str] | None:
+    """Return the cause and the next command if the pod was refused or lacks a Secret."""
+    # The API server refused to create the pod.
+    if "is forbidden" in message:
+        cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
+        command = f"{kubectl} get serviceaccounts" if "service account" in cause else _EXPORT_COMMAND
+        return cause, command
+
+    # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
+    hook_kubeconfig = f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}"
+    if hook_kubeconfig in message or '"workload-kubeconfig"' in message:
+        return message, cli_hint("connect", parameters.cluster_name, parameters.cluster_namespace)
+    if missing_secret := re.search(r'secret "([-.\w]+)" not found', message):
+        return message, _create_secret_command(kubectl, trial, secret=missing_secret[1])
+    return None
+
+
+def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:
+    """Return the command that creates a Secret with the keys that the hook reads."""
+    keys = [key for name, key in trial.secret_keys if name == secret]
+    if not keys:
+        keys = ["KEY"]  # a placeholder for the operator to fill in
+    files = " ".join(f"--from-file={key}=FILE" for key in keys)
+    return f"{kubectl} create secret generic {secret} {files}"
+
+
+def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
+    """Return the step's result. If any rows have failed, the message describes the first of them."""
+    if not rows:
+        export = safe_remedy("export and sync", _EXPORT_COMMAND)
+        finding = Finding(rule="", text="preflight has not named the hooks to try", remedies=(export,))
+        return Result.failed(Exit.CONTRACT, finding)
+
+    failed_rows = [row for row in rows if row.result == "bad"]
+    if not failed_rows:
+        return Result(Exit.DONE, summarize_rows(rows))
+
+    if parameters.drill:
+        first_failure = failed_rows[0]
+        text = f"{summarize_rows(rows)}; {first_failure.item}: {first_failure.seen}"
+        fix = safe_remedy("fix the cause", first_failure.next)
+        return Result.failed(Exit.REFUSED, Finding(rule="", text=text, remedies=(fix,)))
+    return Result.failed(Exit.REFUSED, _refused_run_finding(workflow, failed_rows, parameters))
+
+
+def _refused_run_finding(workflow: Object, failed_rows: list[DrillRow], parameters: VerdictParameters) -> Finding:
+    """Return the finding that ends a real run, which also tells the operator how to start it again."""
+    name = parameters.cluster_name
+    namespace = parameters.cluster_namespace
+    submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
+
+    first_failure, *other_failures = failed_rows
+    summary = f"{first_failure.item}: {first_failure.seen}"
+    remedies = [safe_remedy("fix the cause", first_failure.next), suggest_rerun(submit_command)]
+    if other_failures:
+        summary += f" ({len(other_failures)} more failed)"
+        remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
+
+    text = f"{summary}; this run granted no permit"
+    if _is_sidecar_trial(parameters):
+        return Finding(rule="", text=text, remedies=tuple(remedies), gist=summary)
+    skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
+    return Finding(rule="hook", text=text, remedies=(*remedies, skip_trials), gist=summary)
+
+
+def _is_sidecar_trial(parameters: VerdictParameters) -> bool:
+    """Return whether this pod waits for the trial of the talosctl sidecar, which precedes the `drill` step."""
+    return SIDECAR_TRIAL in hook_names_in_call(parameters.call)
+
+
+def _submit_flags(workflow: Object) -> tuple[str, ...]:
+    """Return the flags with which `submit` repeats this run."""
+    entries = get_list(workflow, "spec", "arguments", "parameters")
+    arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
+
+    scope = arguments.get("scope")
+    flags = [f"--scope {scope}"] if scope in SCOPES else []
+    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
+
+    machines = arguments.get("repairMachines", "").replace(",", " ").split()
+    flags += [f"--machine {shlex.quote(name)}" for name in machines]
+    return tuple(flags)

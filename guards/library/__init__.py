@@ -1,1 +1,4 @@
-"""The public Python API of `guards` (docs/python.md). Nothing here prints, or writes to a cluster."""
+"""The public Python API of `guards` (docs/python.md). Nothing here prints, or writes to a cluster.
+
+The guards are in `functions`, and their rules in `guards.core.rollout.moment`. A `cluster` reads one of the `sources`.
+"""

@@ -1,8 +1,13 @@
-"""The public `Cluster` class: read-only access to a live or recorded cluster, for functions such as `preflight`."""
+"""The public `Cluster` class: read-only access to a live or recorded cluster, for functions such as `preflight`.
+
+The public guards must reach the same verdict as a run, so a `Cluster` reads the run parameters from the installed
+WorkflowTemplate. If the orchestrator is not installed, it uses the defaults, and infers the mode and the control-plane
+provider from the cluster's objects.
+"""
 
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Literal
@@ -11,22 +16,27 @@ from guards.core import model
 from guards.core.poll import is_ready
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.kube.access import WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
 from guards.kube.api.service_account import IN_CLUSTER
+from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
+from guards.kube.capi.clusters import parse_cluster
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
-from guards.kube.errors import Forbidden, KubeError, NotConfigured, Unauthenticated
+from guards.kube.errors import Forbidden, KubeError, NotConfigured, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import get_str
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.ports import Clock, ManagementCluster
-from guards.library import recorded, settings
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.library import sources
 from guards.library.results import GuardError
 from guards.library.sources import ReadOnlyCluster, Recording
-from guards.parameters import Scope
+from guards.parameters import KNOBS, Scope
 from guards.shared.cli_hints import reword_for_python_api
-from guards.shared.naming import ARGO_NAMESPACE, GUARDS_ACCOUNT, WORKFLOW_TEMPLATE
+from guards.shared.naming import ARGO_NAMESPACE, GUARDS_ACCOUNT, WORKFLOW_TEMPLATE, lease_name, permit_name
+from guards.shared.site_values import read_site_values
 from guards.shared.text import short_repr
 
 Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
@@ -131,7 +141,7 @@ class Cluster:
             at = ServerClock().now()
         recorded_at = at.astimezone(UTC)
         with as_guard_errors():
-            recording = Recording(recorded.flatten_objects(objects), recorded_at)
+            recording = Recording(sources.flatten_objects(objects), recorded_at)
 
         with as_guard_errors(), recording.open():  # so that an error names the malformed object
             run_parameters = _read_recorded_settings(recording, cluster)
@@ -153,24 +163,24 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
     namespace, _, name = cluster.rpartition("/")
     read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
 
-    template = settings.get_installed_template(api, workflow_namespace)
-    namespace = namespace or settings.find_cluster_namespace(name, template)
+    template = _get_installed_template(api, workflow_namespace)
+    namespace = namespace or _find_cluster_namespace(name, template)
     if template:
-        return settings.read_template_parameters(api, template, namespace, name)
+        return _read_template_parameters(api, template, namespace, name)
 
-    run_parameters = settings.infer_parameters(api, namespace, name)
-    settings.require_not_installed(api, workflow_namespace, run_parameters)
+    run_parameters = _infer_parameters(api, namespace, name)
+    _require_not_installed(api, workflow_namespace, run_parameters)
     return run_parameters
 
 
 def _read_recorded_settings(recording: Recording, cluster: str | None) -> dict[str, str]:
     """Return a recorded cluster's run parameters: those of its WorkflowTemplate, or else inferred defaults."""
-    namespace, name = recorded.find_cluster(recording, cluster)
-    recorded.require_complete_recording(recording, namespace, name)
-    run_parameters = settings.infer_parameters(recording, namespace, name)
+    namespace, name = sources.find_cluster(recording, cluster)
+    sources.require_complete_recording(recording, namespace, name)
+    run_parameters = _infer_parameters(recording, namespace, name)
     for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
         if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-            run_parameters = settings.read_template_parameters(recording, template, namespace, name)
+            run_parameters = _read_template_parameters(recording, template, namespace, name)
     return run_parameters
 
 
@@ -206,3 +216,89 @@ def as_guard_errors() -> Iterator[None]:
         raise GuardError(f"{error.cause}. Next: {advice}", error.exit) from error
     except (KubeError, UnreadableLease) as error:
         raise GuardError(str(error), error.exit) from error
+
+
+def _get_installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
+    """Return the orchestrator's WorkflowTemplate, or None if it or Argo Workflows is not installed."""
+    try:
+        return api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
+    except (NotFound, NotServed):
+        return None
+
+
+def _find_cluster_namespace(name: str, template: Object | None) -> str:
+    """Return the namespace in which the WorkflowTemplate lists a Cluster of this name, or else `default`."""
+    if template is None:
+        return "default"
+
+    # The input `siteValues` holds the settings from rollout.yaml, keyed by NAMESPACE/NAME.
+    site_input = find_site_values_input(template)
+    if "valueFrom" in site_input:  # a large fleet has its settings in ConfigMaps
+        raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
+    site_values = get_str(site_input, "value")
+    if not site_values:
+        return "default"
+
+    namespaces = []
+    for key in read_site_values(site_values):
+        namespace, _, cluster = key.partition("/")
+        if cluster == name:
+            namespaces.append(namespace)
+    if len(namespaces) > 1:
+        raise GuardError(f'{name} exists in namespaces {", ".join(namespaces)}. Next: pass "{namespaces[0]}/{name}"')
+    return namespaces[0] if namespaces else "default"
+
+
+def _read_template_parameters(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
+    """Return the parameters that a run of the installed WorkflowTemplate would have."""
+    read_config_map = config_map_reader(api, get_str(template, "metadata", "namespace"))
+    values = read_installed_parameters(template, namespace, name, read_config_map)
+
+    # A template of a later release may have parameters that this one does not know.
+    known_keys = [parameter.name for parameter in KNOBS if parameter.name != "siteValues"]
+    return {key: values[key] for key in known_keys if key in values}
+
+
+def _infer_parameters(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
+    """Return the default parameters, with the mode and the control-plane provider that the objects show."""
+    values = {"clusterName": name, "clusterNamespace": namespace}
+    read_parameters(values)  # validates the names before a request uses them
+    has_permit = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
+    values["enforce"] = "true" if has_permit else "false"
+    values["controlPlaneProvider"] = _detect_provider(api, namespace, name)
+    return values
+
+
+def _require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:
+    """Raise GuardError if runs supervise the cluster from another namespace, whose settings would be ignored."""
+    namespace = values["clusterNamespace"]
+    name = values["clusterName"]
+    if values["enforce"] == "true" or _exists(api, LEASE, namespace, lease_name(name)):
+        raise GuardError(
+            f"Cluster {namespace}/{name} has a RolloutPermit or a Lease, but its settings are unknown: there is no "
+            f"WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {workflow_namespace}. Next: pass workflow_namespace",
+            Exit.CONTRACT,
+        )
+
+
+def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
+    """Return the `controlPlaneProvider` that matches the Cluster's control plane."""
+    cluster = api.get(CLUSTER, namespace, name)
+    reference = parse_cluster(cluster, read_api_version(cluster, CLUSTER)).control_plane_ref
+    if reference is None:
+        return registry.OTHER_PROVIDER
+
+    # Two providers implement TalosControlPlane, at different API versions. A list request shows which is served.
+    for adapter in registry.adapters_for_kind(reference.kind):
+        with suppress(NotServed):
+            api.list(adapter.kind, namespace, ANY_LABELS, lambda _: None)
+            return adapter.provider
+    return registry.OTHER_PROVIDER
+
+
+def _exists(api: ManagementCluster, kind: Kind, namespace: str, name: str) -> bool:
+    try:
+        api.get(kind, namespace, name)
+    except (NotFound, NotServed):
+        return False
+    return True

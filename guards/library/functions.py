@@ -1,22 +1,34 @@
 """The public functions `preflight`, `within_budget` and `wait_until_settled`.
 
-With these *guards*, a user's own program can ask whether a cluster is healthy. Each reads the cluster in the same way
-as a run, and applies the same rules, but never writes anything.
+With these *guards*, a user's own program can ask whether a cluster is healthy. Each polls the cluster in the same way
+as a run, and applies the same rules, but neither takes the Lease nor writes anything.
 """
 
-from dataclasses import replace
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.core import verdict
+from guards.core.poll import Poll
 from guards.core.rollout import moment
+from guards.core.rollout.advance import build_poll
+from guards.core.run_state import RunState
 from guards.exits import Exit
+from guards.flags import read_parameters
+from guards.kube.capi.observe import Observer
 from guards.kube.errors import Unreachable
+from guards.kube.lease.lock import LeaseLock
+from guards.kube.ports import Clock
 from guards.library.arguments import RunParameters, ScopeName, Unchecked
-from guards.library.cluster import Cluster
-from guards.library.reader import Reader, list_run_only_checks, open_reader
+from guards.library.cluster import Cluster, as_guard_errors
 from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
+from guards.parameters import Parameters, format_parameters
+from guards.probes.prober import Prober
+from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
+from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import short_repr
 
 POLL_INTERVAL = timedelta(seconds=10)
@@ -35,11 +47,11 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     Raises:
         GuardError: The cluster cannot be read, or a parameter is invalid.
     """
-    with open_reader(cluster, parameters) as reader:
+    with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
         lease_state, why_locked = reader.lease.read_without_acquiring()
     result = moment.preflight_now(poll, lease_state, why_locked)
-    return to_public_result(result, list_run_only_checks(poll.parameters))
+    return to_public_result(result, _list_run_only_checks(poll.parameters))
 
 
 def within_budget(
@@ -61,7 +73,7 @@ def within_budget(
     """
     if max_unavailable is not None and not _is_count(max_unavailable):
         raise GuardError(f"max_unavailable is {short_repr(max_unavailable)}, expected an int of 0 or more")
-    with open_reader(cluster, {"scope": scope}) as reader:
+    with _open_reader(cluster, {"scope": scope}) as reader:
         poll = reader.poll()
 
     if max_unavailable is not None:
@@ -88,14 +100,35 @@ def wait_until_settled(
         GuardError: An argument is invalid, or the cluster cannot be read. An unreachable server is tried until the end.
     """
     limit = _parse_timeout(timeout)
-    with open_reader(cluster, {"scope": scope}) as reader:
+    with _open_reader(cluster, {"scope": scope}) as reader:
         if isinstance(reader.clock, Recording):
             limit = timedelta(0)  # a recording never changes, so one poll is enough
         result = _poll_until_settled(reader, limit)
-    return to_public_result(result, list_run_only_checks(reader.observer.parameters))
+    return to_public_result(result, _list_run_only_checks(reader.observer.parameters))
 
 
-def _poll_until_settled(reader: Reader, limit: timedelta) -> verdict.Result:
+@dataclass
+class _Reader:
+    """Polls a cluster, and keeps a run's state between polls in memory only."""
+
+    observer: Observer
+    lease: LeaseLock
+    prober: Prober | None
+    clock: Clock
+    run_state: RunState | None = None
+
+    def poll(self) -> Poll:
+        """Read all objects again, and update the run state with them."""
+        snapshot = self.observer.poll(self.observer.polled_kinds)
+        if self.prober:
+            snapshot = self.prober.with_results(snapshot)
+        run_state = self.run_state or RunState(started_at=snapshot.taken_at)
+        poll = build_poll(run_state, snapshot, self.observer.parameters)
+        self.run_state = poll.run_state
+        return poll
+
+
+def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
     """Poll until the cluster is settled or `limit` has passed. An outage is raised only if it affects the last poll."""
     started_at = reader.clock.now()
     while True:
@@ -135,3 +168,51 @@ def _parse_timeout(timeout: object) -> timedelta:
     if isinstance(timeout, timedelta) and timeout >= timedelta(0):
         return timeout
     raise GuardError(f'timeout is {short_repr(timeout)}, expected a duration such as "45m", seconds or a timedelta')
+
+
+@contextmanager
+def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
+    """Connect to the cluster, and yield a reader whose settings are overridden by `run_parameters`."""
+    if not isinstance(cluster, Cluster):
+        raise GuardError(f"cluster is {short_repr(cluster)}, expected the result of Cluster.connect or from_objects")
+    overrides = _format_overrides(cluster, run_parameters)
+
+    with as_guard_errors(), cluster._open() as (api, clock):
+        parameters = read_parameters(cluster._run_parameters | overrides)
+        # The other probes need access that only a run has. The result lists them as not checked.
+        prober = None
+        if Probe.REFERENCES in _enabled_probes(parameters):
+            prober = Prober(api, parameters, [Probe.REFERENCES])
+        yield _Reader(
+            observer=Observer(api, clock, parameters),
+            lease=LeaseLock(api, clock, parameters),
+            prober=prober,
+            clock=clock,
+        )
+
+
+def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) -> dict[str, str]:
+    """Return the caller's parameters as strings. Raise GuardError if they are invalid or name a cluster."""
+    try:
+        overrides = format_parameters(run_parameters)
+    except ValueError as error:
+        raise GuardError(str(error)) from error
+    if "clusterName" in overrides or "clusterNamespace" in overrides:
+        raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
+    return overrides
+
+
+def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
+    """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
+    if not parameters.enforce:
+        return ()
+    checks = [f"check {check.name}" for check in decode_checks(parameters.checks)]
+    probes = [f"precondition {probe}" for probe in _enabled_probes(parameters) if probe is not Probe.REFERENCES]
+    unique_checks = dict.fromkeys(checks)
+    return ("admission policy", "heartbeats", *unique_checks, *probes)
+
+
+def _enabled_probes(parameters: Parameters) -> list[Probe]:
+    if not parameters.enforce:
+        return []
+    return list(parse_probes(parameters.preconditions))

@@ -13,7 +13,9 @@ While it polls, a step calls `log_new_lines`, `log_line` and `record_events`. Li
 stays in memory until `finish` writes it together with the result.
 """
 
+import math
 import os
+import re
 import sys
 import threading
 from collections.abc import Iterable, Mapping
@@ -24,13 +26,13 @@ from datetime import datetime
 from pathlib import Path
 from typing import TextIO
 
-from guards.core.history import Event
-from guards.core.verdict import Finding, Result
-from guards.exits import RETRIED_EXIT_CODES
+from guards.core.history import Ended, Event, FindingReported
+from guards.core.verdict import Finding, Result, shrink_findings
+from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
-from guards.output.formatting import LINE_LIMIT, end_event, finding_event, finding_line, result_line, suspension_outputs
 from guards.output.timeline import MAX_RETRIED_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline
-from guards.shared import suspension
+from guards.shared import sentences, suspension
+from guards.shared.stages import display_name
 from guards.shared.text import printable
 
 TERMINATION_LOG = Path("/dev/termination-log")
@@ -38,6 +40,8 @@ OUTPUTS_FOLDER = Path("/tmp/outputs")  # noqa: S108 - Argo reads output paramete
 MAX_TERMINATION_BYTES = 4_096
 """The size in bytes at which Kubernetes truncates a termination message."""
 MAX_SUMMARY_BYTES = 8_192
+
+LINE_LIMIT = 2_000
 
 
 @dataclass
@@ -171,8 +175,8 @@ class Journal:
                 return self._result
             self._result = result
 
-            line = self._add_to_timelines(now, result_line(result))
-            event = end_event(now, result, self._replaced_count, self._updated_count)
+            line = self._add_to_timelines(now, _result_line(result))
+            event = _end_event(now, result, self._replaced_count, self._updated_count)
             self._store_event(event)
 
             self._write_files(result)
@@ -185,8 +189,8 @@ class Journal:
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            event = event or finding_event(now, text)
-            message = finding_line(text)
+            event = event or _finding_event(now, text)
+            message = _finding_line(text)
         else:
             message = text
 
@@ -241,7 +245,7 @@ class Journal:
             return
 
         self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(MAX_SUMMARY_BYTES)})
-        self.write_outputs(suspension_outputs(result))
+        self.write_outputs(_suspension_outputs(result))
         if self._is_wait_step:
             self.write_outputs({suspension.RELEASED_OUTPUT: self.cancelled_approval})
 
@@ -253,3 +257,73 @@ class Journal:
 def _write_ignoring_errors(path: Path, content: str) -> None:
     with suppress(OSError):
         path.write_bytes(content.encode())
+
+
+def _finding_event(now: datetime, finding: Finding) -> FindingReported:
+    limit = event_log.TEXT_LIMITS[FindingReported.type]
+    message = sentences.format_with_remedies(finding.text, finding.remedies, limit)
+    return FindingReported(now, finding.rule, message, finding.subject)
+
+
+def _finding_line(finding: Finding) -> str:
+    indent = "  "
+    return indent + sentences.format_findings([finding], LINE_LIMIT - len(indent))
+
+
+def _result_line(result: Result) -> str:
+    prefix = "ok: " if result.exit == Exit.DONE else f"exit {int(result.exit)}: "
+    return prefix + result.text_within(LINE_LIMIT - len(prefix))
+
+
+def _end_event(now: datetime, result: Result, replaced_count: int | None, updated_count: int | None) -> Ended:
+    """Return the `end` event for a result, with its message and causes cut to their size limits."""
+    message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
+    causes = result.findings
+    if result.exit in RETRIED_EXIT_CODES:
+        causes = shrink_findings(causes, event_log.MAX_RETRIED_CAUSES_BYTES)
+
+    return Ended(
+        at=now,
+        exit=int(result.exit),
+        message=message,
+        commands=result.commands,
+        rule=_find_refusing_rule(result),
+        replaced=replaced_count,
+        updated=updated_count,
+        causes=causes,
+        label=result.label,
+    )
+
+
+def _find_refusing_rule(result: Result) -> str:
+    """Return the ID of the last rule among the causes of a refusal. Empty if there is none."""
+    # Only a refusal is caused by a rule. A timeout mentions rules merely to show what the step was waiting for.
+    if result.exit is Exit.REFUSED:
+        for cause in reversed(result.causes):
+            if cause.rule:
+                return cause.rule
+    return ""
+
+
+def _suspension_outputs(result: Result) -> dict[str, str]:
+    """Return the output parameters that make the Workflow suspend. Empty if the result does not ask for that."""
+    wait = result.suspension
+    if wait is None:
+        return {}
+    duration = suspension.INDEFINITE
+    if result.resume_in:
+        duration = f"{math.ceil(result.resume_in.total_seconds())}s"
+
+    waiting_subject = wait.delayed_machines_text or "rollout"
+    reason = printable(sentences.format_findings([wait.finding], LINE_LIMIT), LINE_LIMIT)
+    return {
+        suspension.SUSPEND_OUTPUT: duration,
+        suspension.REASON_OUTPUT: _escape_tags(reason),
+        suspension.KEY_OUTPUT: _escape_tags(wait.suspension_key),
+        suspension.TITLE_OUTPUT: display_name(f"{waiting_subject}-waits-for-{wait.rule}"),
+    }
+
+
+def _escape_tags(text: str) -> str:
+    """Change `{{` to `{ {`, because Argo would treat it as the start of a template tag."""
+    return re.sub(r"\{(?=\{)", "{ ", text)

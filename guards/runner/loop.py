@@ -19,18 +19,16 @@ from guards.core.gate.queries import workload_queries
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, with_rounds_ended
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.needs_attention import attention_messages
-from guards.core.rollout.rules.wait_clock import with_waits
+from guards.core.rollout.messages.active_run import attention_messages
+from guards.core.rollout.rounds import needs_current_preconditions, with_rounds, with_rounds_ended
+from guards.core.rollout.rules.waiting import with_waits
 from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
-from guards.runner.announcer import Announcer
-from guards.runner.forecaster import Forecaster
+from guards.runner.announcer import Announcer, Forecaster
+from guards.runner.freed_hosts import FreedHostTracker, HostRebooter
 from guards.runner.gatekeeper import Gatekeeper
-from guards.runner.host_keeper import FreedHostTracker
-from guards.runner.host_rebooter import HostRebooter
 from guards.runner.notifier import Notifier
 from guards.runner.own_workflow import OwnWorkflowReader
 from guards.runner.poller import Poller

@@ -1,45 +1,52 @@
 """Send notifications at least once, and mark those that may be duplicates.
 
-Each message is recorded before it is sent, and again when the receiver returns 2xx. Alerts are resent even after
+Each message is recorded before it is sent, and again when the receiver returns 2xx. If a pod dies between the two
+records, the next pod finds an unconfirmed ID, and sends the message again as a repeat. Alerts are resent even after
 Alertmanager accepts them, because it keeps them only in memory.
 
-An unresponsive receiver costs the step only a few seconds each minute. Errors are never logged in full, because the
-receiver's URL is a secret.
-
-If a pod dies between the two records, the next pod finds an unconfirmed ID, and sends the message again as a repeat.
+An unresponsive receiver costs the step only a few seconds each minute. No error quotes the receiver's URL, which is a
+secret.
 
 A step calls `Notifier.send_for_poll` as it polls. When it ends, it calls `flush_before_suspension` if the Workflow is
-about to be suspended, or `send_result` if the run is over.
+about to be suspended, or `send_result` if the run is over. The Workflow's exit handler calls `send_final_notification`,
+in case no step has delivered the result.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
 from guards.core.checkpoint import extract_persisted_state
-from guards.core.lease_state import has_run_ended
+from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import current_notifications
 from guards.core.rollout.messages.notifications import Message, result_message
-from guards.core.rollout.messages.step_status import describe_up_to_date
+from guards.core.rollout.messages.status import describe_up_to_date
+from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
+from guards.exits import Exit
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.proxies import is_supported_proxy
+from guards.kube.api.transport import Limits, Transport, describe_failure_kind
+from guards.kube.errors import KubeError
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.parameters import Notify
-from guards.runner.receivers import build_request
-from guards.runner.secret_url import SecretUrl
+from guards.parameters import Notify, Parameters
+from guards.runner.receivers import HttpRequest, build_ping_request, build_request
 from guards.runner.session import LeaseSession
 
 SEND_TIMEOUT_SECONDS = 5.0
 """The timeout in seconds for sending one message."""
 RESEND_INTERVAL = timedelta(minutes=1)
 """How long all sending pauses after a failed delivery. It is also the interval at which alerts are refreshed."""
-DELIVERY_TIMEOUT = timedelta(minutes=1)
+_DELIVERY_TIMEOUT = timedelta(minutes=1)
 """The time for which a run's final message is retried."""
-FINAL_RETRY_SECONDS = 10.0
+_FINAL_RETRY_SECONDS = 10.0
 """The seconds between two attempts to send a run's final message."""
+
+_MAX_RESPONSE_BYTES = 1024 * 1024
 
 
 @dataclass(frozen=True)
@@ -64,7 +71,7 @@ class Receiver:
         return url.send("POST", partial(build_request, self.form, message=message))
 
 
-def loses_messages(receiver: Receiver) -> bool:
+def _loses_messages(receiver: Receiver) -> bool:
     """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
 
     False for a custom receiver that has only a `send` method and no `form` attribute.
@@ -110,14 +117,14 @@ class Notifier:
         A failed delivery is retried for up to DELIVERY_TIMEOUT, because a suspended run has no pod that could send it
         later.
         """
-        deadline = self._clock.now() + DELIVERY_TIMEOUT
+        deadline = self._clock.now() + _DELIVERY_TIMEOUT
         while True:
             self._paused_until = None
             self._last_error = None
             poll = self.send_for_poll(poll, verdict)
             if self._last_error is None or self._clock.now() >= deadline:
                 return poll
-            self._clock.wait(FINAL_RETRY_SECONDS)
+            self._clock.wait(_FINAL_RETRY_SECONDS)
             self._session.renew_and_store(poll)
 
     def send_result(self, poll: Poll, result: Result) -> None:
@@ -154,7 +161,7 @@ class Notifier:
 
     def _refresh_alert(self, now: datetime, message: Message) -> None:
         """Resend a still active alert to Alertmanager once a minute, without recording that in the Lease."""
-        if not loses_messages(self._receiver):
+        if not _loses_messages(self._receiver):
             return
         last_sent_at = self._sent_at.get(message.id)
         if last_sent_at is not None and now - last_sent_at < RESEND_INTERVAL:
@@ -177,3 +184,121 @@ class Notifier:
             lease_state = replace(lock.lease_state, run_state=extract_persisted_state(run_state))
             self._session.store(lease_state)
         return replace(poll, run_state=run_state)
+
+
+def send_final_notification(  # noqa: PLR0913 - `report` has each of these, or None
+    clock: Clock,
+    receiver: Receiver,
+    parameters: Parameters,
+    result: Result,
+    lease_state: LeaseState | None,
+    poll: Poll | None = None,
+) -> str:
+    """Send the run's final notification, with its result. The `report` step calls this.
+
+    Nothing is sent if the run had nothing to do, or if `lease_state` shows that an earlier step delivered it.
+    `lease_state` is the state stored in the Lease, or None if it is unreadable.
+
+    If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
+    """
+    run_state = _stored_run_state(lease_state, parameters)
+    message = result_message(parameters, result, clock.now(), run_state, poll)
+    had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
+    if had_nothing_to_do:
+        return ""
+
+    confirmed_by_id = run_state.notification_delivery if run_state else {}
+    is_confirmed = confirmed_by_id.get(message.id, False)
+    may_be_duplicate = message.id in confirmed_by_id and not is_confirmed
+    message = replace(message, repeat=may_be_duplicate)
+    if _loses_messages(receiver) and message.urgent:
+        return _send_until_deadline(clock, receiver, message, is_confirmed=is_confirmed)
+    if is_confirmed:
+        return ""
+    return _send_until_confirmed(clock, receiver, message)
+
+
+def _send_until_confirmed(clock: Clock, receiver: Receiver, message: Message) -> str:
+    """Retry the message for `_DELIVERY_TIMEOUT`. Return a warning if it was never accepted."""
+    deadline = clock.now() + _DELIVERY_TIMEOUT
+    while True:
+        error = receiver.send(message)
+        if error is None:
+            return ""
+        if clock.now() >= deadline:
+            return f"notification not sent: {error}"
+        clock.wait(_FINAL_RETRY_SECONDS)
+        message = replace(message, repeat=True)
+
+
+def _send_until_deadline(clock: Clock, receiver: Receiver, alert: Message, *, is_confirmed: bool) -> str:
+    """Keep sending the alert, even after it has been accepted. Return a warning if it never was.
+
+    Alertmanager holds a new alert back for `group_wait`, and loses it if it restarts meanwhile. No later step could
+    repeat the alert.
+    """
+    deadline = clock.now() + _DELIVERY_TIMEOUT
+    while True:
+        error = receiver.send(alert)
+        if error is None:
+            is_confirmed = True
+        if clock.now() >= deadline:
+            return "" if is_confirmed else f"notification not sent: {error}"
+        clock.wait(_FINAL_RETRY_SECONDS)
+        alert = replace(alert, repeat=not is_confirmed)
+
+
+def _stored_run_state(lease_state: LeaseState | None, parameters: Parameters) -> RunState | None:
+    """Return the state that this run's earlier steps have stored, if any."""
+    if lease_state is None or lease_state.saved_by_run_uid != parameters.workflow_uid:
+        return None
+    return lease_state.run_state
+
+
+@dataclass(frozen=True)
+class SecretUrl:
+    """An HTTP endpoint whose URL is read from a mounted Secret for each request."""
+
+    service_name: str
+    """The endpoint's name in error messages, such as "slack"."""
+    secret_name: str
+    """The Secret's `namespace/name`, for error messages."""
+    mount_path: Path
+    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
+    timeout_seconds: float
+    """The timeout for one request."""
+
+    def ping(self) -> str | None:
+        return self.send("GET", lambda url, _: build_ping_request(url))
+
+    def send(self, method: str, build: Callable[[str, str], HttpRequest]) -> str | None:
+        """Send the request that `build(url, signing_key)` returns. Return None after a 2xx, or else the error."""
+        try:
+            url = self._read_file("url")
+            signing_key = self._read_file("key")
+            proxy_url = self._read_file("proxy")
+            if not url:
+                return f"Secret {self.secret_name} has no key url"
+            if proxy_url and not is_supported_proxy(proxy_url):
+                return f"key proxy of Secret {self.secret_name} is not a URL like http://HOST:PORT"
+            return self._exchange(method, build(url, signing_key), proxy_url)
+        except (OSError, ValueError) as error:  # some of these errors quote the URL
+            return f"Secret {self.secret_name} holds no URL, or an invalid key ({type(error).__name__})"
+
+    def _exchange(self, method: str, request: HttpRequest, proxy_url: str) -> str | None:
+        endpoint = Endpoint(request.url, proxy_url=proxy_url or None)
+        timeout = self.timeout_seconds
+        limits = Limits(connect_seconds=timeout, read_seconds=timeout, max_body_bytes=_MAX_RESPONSE_BYTES)
+        transport = Transport(endpoint, limits)
+        try:
+            response = transport.send(method, request.url, request.headers, request.body or None, seconds=timeout)
+        except KubeError as error:
+            route = " through its proxy" if proxy_url else ""
+            return f"{self.service_name} cannot be reached{route} ({describe_failure_kind(error)})"
+        finally:
+            transport.close()
+        return None if 200 <= response.status < 300 else f"{self.service_name} answered {response.status}"
+
+    def _read_file(self, name: str) -> str:
+        path = self.mount_path / name
+        return path.read_text(encoding="utf-8").strip() if path.exists() else ""

@@ -1,7 +1,7 @@
 """Write new and renewed permits to the RolloutPermit, after the last safety checks.
 
-`PermitReconciler` chooses the permits. Cluster API may remove a machine as soon as its permit is stored, so
-a new permit is written only if all of this is true immediately beforehand:
+The gatekeeper chooses the permits. Cluster API may remove a machine as soon as its permit is stored, so a new permit is
+written only if all of this is true immediately beforehand:
 
 1. This run holds the Lease, and no other pod of the run has written to it since this pod last saw it.
 2. The Lease has what a restarted pod could not find out again: which machines may have the last copy of some data, and
@@ -15,7 +15,7 @@ already admitted can still take effect.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.explain.gate_summary import summarize_gate
@@ -30,7 +30,6 @@ from guards.core.rollout.messages.machine_events import replacement_events
 from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.runner.ages import age_on_both_clocks
 from guards.runner.renewal import MAX_SNAPSHOT_AGE, PermitRenewal
 from guards.runner.revocation import PermitWithheld, qualified_run_name
 from guards.runner.session import LeaseSession
@@ -198,3 +197,14 @@ def _has_new_expiry(old_gate: Gate, new_gate: Gate) -> bool:
 
 def _unrevoked_grants(permits: Iterable[Permit]) -> set[PermitGrant]:
     return {PermitGrant(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}
+
+
+def age_on_both_clocks(clock: Clock, read_at: datetime, server_ahead: timedelta) -> timedelta:
+    """Return the time since `read_at` on the pod's clock or on the API server's, whichever is longer.
+
+    `server_ahead` is how far the server's clock was ahead at that time. The pod's clock alone would miss the time
+    during which its host was frozen, as a paused virtual machine is.
+    """
+    age_on_the_pod = clock.now() - read_at
+    age_on_the_server = age_on_the_pod + clock.server_ahead() - server_ahead
+    return max(age_on_the_pod, age_on_the_server)

@@ -1,14 +1,23 @@
 """Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing.
 
 `build_request` picks the receiver's function from `REQUEST_BUILDERS`, and adds the headers for the login and the
-signature. The generic webhook gets the message's fields as JSON. All other receivers get a title and a text for people.
+signature. To add a receiver, add a member to `guards.parameters.Notify`, and its function to that table.
 
-Those receivers differ in how the text is escaped, how a command is marked as code, and how long the text may be.
+The generic webhook gets the message's fields as JSON. The other receivers get a title and a text for people, and differ
+in how the text is escaped, how a command is marked as code, and how long the text may be. Its layout is:
+
+    CAUSE
+    Instruction of the first remedy:
+    COMMAND
 """
 
+import base64
+import hashlib
+import hmac
 import json
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
 from typing import Any
@@ -16,9 +25,9 @@ from urllib.parse import urlsplit, urlunsplit
 
 from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.parameters import Notify
-from guards.runner.notification_text import format_text
-from guards.runner.webhook_signatures import signature_headers
-from guards.shared.remedies import remedy_to_json
+from guards.shared import remedy_wording
+from guards.shared.remedies import Remedy, remedy_to_json
+from guards.shared.text import truncate_bytes
 from guards.shared.urls import split_login
 
 NTFY_LIMIT = 4_095
@@ -39,6 +48,11 @@ _RED = 0xD73A49
 _GREEN = 0x2DA44E
 _SHORTENING_STEP_BYTES = 64
 
+_DEFAULT_TEXT_LIMIT_BYTES = 1024 * 1024
+_ELLIPSIS_BYTES = 3  # `truncate_bytes` needs room for the "…" that it appends
+
+_BASE64_PADDING = "=="  # Python rejects missing padding, and ignores excess padding
+
 
 @dataclass(frozen=True, slots=True)
 class HttpRequest:
@@ -58,7 +72,7 @@ def build_request(receiver: Notify, url: str, key: str, message: Message) -> Htt
     formatted = REQUEST_BUILDERS[receiver](base_request.url, message)
     headers = {
         "Content-Type": "application/json",
-        **signature_headers(key, formatted.body, message),
+        **_signature_headers(key, formatted.body, message),
         **base_request.headers,
     }
     return HttpRequest(formatted.url, formatted.body, headers)
@@ -84,7 +98,7 @@ def _ntfy_request(url: str, message: Message) -> HttpRequest:
     }
     # Shorten the text until the request also fits after JSON escaping.
     for limit in range(NTFY_LIMIT, 0, -_SHORTENING_STEP_BYTES):
-        body["message"] = format_text(message, limit)
+        body["message"] = _format_text(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
             break
     return HttpRequest(urlunsplit(parts._replace(path="/")), body)
@@ -110,7 +124,7 @@ def _slack_request(url: str, message: Message) -> HttpRequest:
     def code_block(command: str) -> str:
         return f"```{escape(command)}```"
 
-    text = format_text(message, escape=escape, format_command=code_block)
+    text = _format_text(message, escape=escape, format_command=code_block)
     return HttpRequest(url, {"text": f"*{escape(_title(message))}*\n{text}"})
 
 
@@ -125,7 +139,7 @@ def _discord_request(url: str, message: Message) -> HttpRequest:
 
     embed = {
         "title": _title(message)[:_DISCORD_TITLE_LIMIT],
-        "description": format_text(message, DISCORD_LIMIT, escape, code_block),
+        "description": _format_text(message, DISCORD_LIMIT, escape, code_block),
         "color": _RED if message.urgent else _GREEN,
     }
     body = {"embeds": [embed], "allowed_mentions": {"parse": []}}
@@ -164,7 +178,7 @@ def _alertmanager_request(url: str, message: Message) -> HttpRequest:
             "cluster": cluster,
             "id": message.id,
         },
-        "annotations": {"summary": _title(message), "description": format_text(message)},
+        "annotations": {"summary": _title(message), "description": _format_text(message)},
         "startsAt": message.at.isoformat(),
         "endsAt": (message.at + lifetime).isoformat(),
     }
@@ -188,3 +202,72 @@ REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], HttpRequest]] = {
 
 def _title(message: Message) -> str:
     return f"{message.title} (again)" if message.repeat else message.title
+
+
+def _format_text(
+    message: Message,
+    limit: int = _DEFAULT_TEXT_LIMIT_BYTES,
+    escape: Callable[[str], str] = str,
+    format_command: Callable[[str], str] = str,
+) -> str:
+    """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
+
+    The cause is shortened first, down to an eighth of the limit. If that is not enough, the most destructive remedies
+    are left out whole.
+
+    `escape` escapes ordinary text for the receiver, and `format_command` formats a command.
+    """
+    cause = escape(message.cause or message.text)
+    reserved_for_cause = min(len(cause.encode()), limit // 8)
+
+    advice = ""
+    for introduction, remedy in remedy_wording.with_connecting_words(message.advice):
+        lines = _format_remedy(introduction, remedy, escape, format_command)
+        if len((advice + lines).encode()) > limit - reserved_for_cause:
+            break
+        advice += lines
+
+    bytes_for_cause = max(_ELLIPSIS_BYTES, limit - len(advice.encode()))
+    return truncate_bytes(cause, bytes_for_cause) + advice
+
+
+def _format_remedy(
+    introduction: str, remedy: Remedy, escape: Callable[[str], str], format_command: Callable[[str], str]
+) -> str:
+    """Return the remedy's instructions and commands, each after a line break."""
+    lines = ""
+    for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
+        instruction = introduction + text if index == 0 else text
+        capitalized = instruction[0].upper() + instruction[1:]
+        punctuation = ":" if commands else "."
+        lines += f"\n{escape(capitalized)}{punctuation}"
+        lines += "".join(f"\n{format_command(command)}" for command in commands)
+    return lines
+
+
+def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:
+    """Return the signature headers for the exact bytes that are sent. Empty if there is no key.
+
+    The format is https://www.standardwebhooks.com, which libraries in many languages can verify.
+    """
+    if not key:
+        return {}
+    timestamp = str(int(message.at.timestamp()))
+    content = f"{message.id}.{timestamp}.{json.dumps(body)}".encode()
+    digests = (hmac.digest(secret, content, hashlib.sha256) for secret in _signing_secrets(key))
+    signatures = " ".join(f"v1,{base64.b64encode(digest).decode()}" for digest in digests)
+    return {"webhook-id": message.id, "webhook-timestamp": timestamp, "webhook-signature": signatures}
+
+
+def _signing_secrets(key: str) -> list[bytes]:
+    """Return the secrets with which to sign a webhook request, derived from the user's signing key.
+
+    A key without the `whsec_` prefix may give two secrets, because receivers read it in two ways. The Standard Webhooks
+    libraries decode it as base64, while other receivers use its bytes as they are.
+    """
+    if key.startswith("whsec_"):
+        return [base64.b64decode(key.removeprefix("whsec_") + _BASE64_PADDING)]
+    with suppress(ValueError):
+        if re.fullmatch(r"[A-Za-z0-9+/]+=*", key):
+            return [key.encode(), base64.b64decode(key + _BASE64_PADDING)]
+    return [key.encode()]

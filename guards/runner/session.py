@@ -5,13 +5,14 @@ The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSe
 every poll, and ends with `finish` or `suspend`.
 
 A session never gives up the Lease, because the run's next step needs it. The Workflow's exit handler does that, with
-`release_lease`.
+`release_lease`. Both record how the run has ended, because the next run depends on it.
 
 The `RunState` is what one run remembers between polls. The `LeaseState` contains it, along with the history that later
 runs inherit. That history names the machines that may hold the *last copy* of replicated data, because they were down
-while another machine was down or wiped.
+while another machine was down or wiped. It also lists reboots and deletes, until their Machine is gone for good.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -22,26 +23,46 @@ from guards.core.checkpoint import (
     state_for_suspension,
     with_history,
 )
-from guards.core.lease_state import LastRun, LeaseState, is_run_under_way, prune_remediations, with_run_result
+from guards.core.lease_state import (
+    LastRun,
+    LeaseState,
+    find_uncovered_failure,
+    is_run_under_way,
+    prune_remediations,
+    with_run_result,
+)
 from guards.core.model import Snapshot
-from guards.core.observations import WorkflowState
+from guards.core.observations import PollStreak, WorkflowState, extend_streak
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.timings import updated_paces
+from guards.core.rollout.rules.last_run import supervised_generations
+from guards.core.rollout.tracking.replacements import updated_paces
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Result, Wait
+from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import read_active_deadline
-from guards.kube.errors import KubeError
+from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.encoding import fits_in_lease
 from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
-from guards.runner.absences import MachineAbsences
-from guards.runner.run_outcome import OUTCOME_RETRY_SECONDS, OUTCOME_TIMEOUT, build_last_run, ends_run
 from guards.shared.durations import format_duration
+
+OUTCOME_TIMEOUT = timedelta(minutes=2)
+"""The time for which storing the run's result is retried, because the next run depends on it."""
+OUTCOME_RETRY_SECONDS = 5.0
+"""The seconds between attempts to store the run's result."""
+
+GONE_POLLS = 3
+GONE_PERIOD = timedelta(seconds=30)
+"""How long a Machine must be missing before it counts as gone, over at least `GONE_POLLS` consecutive polls.
+
+A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
+it.
+"""
 
 
 class LeaseSession:
@@ -66,7 +87,7 @@ class LeaseSession:
         self.workflow_state = WorkflowState()
         self._renewal_tried_at: datetime | None = None
         self._stored_run_state: RunState | None = None
-        self._absences = MachineAbsences()
+        self._absences = _MachineAbsences()
         self._last_problem = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
         """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
@@ -221,8 +242,8 @@ class LeaseSession:
 
     def _last_run(self, poll: Poll, result: Result | None) -> LastRun:
         """Return this run's summary for the next run to read. `result` is None while the step is still running."""
-        last_run = build_last_run(self.parameters, poll, result, self.lock.lease_state.last_run, self._clock.now())
-        if result and ends_run(result, poll, self.scope):
+        last_run = _build_last_run(self.parameters, poll, result, self.lock.lease_state.last_run, self._clock.now())
+        if result and _ends_run(result, poll, self.scope):
             return with_run_result(last_run, result)
         return last_run
 
@@ -291,3 +312,87 @@ class NoOpLeaseSession:
 
 
 Session = LeaseSession | NoOpLeaseSession
+
+
+def _build_last_run(
+    parameters: Parameters, poll: Poll, result: Result | None, previous: LastRun | None, now: datetime
+) -> LastRun:
+    """Return the record of this run, still without an exit code. `result` is None while the step runs."""
+    pool_uids = [pool.uid for pool in poll.pools]
+    return LastRun(
+        run_uid=parameters.workflow_uid,
+        workflow_name=parameters.workflow_name,
+        pool_generations=supervised_generations(poll, ended_by_hook=_is_hook_failure(result)),
+        exit=None,
+        message="it did not say how it ended",
+        recorded_at=now,
+        earlier_failed_run=find_uncovered_failure(previous, parameters.workflow_uid, pool_uids),
+    )
+
+
+def _ends_run(result: Result, poll: Poll, scope: Scope) -> bool:
+    """Return whether a step's result is also the run's: the step has failed, or it is the last one."""
+    scopes = poll.scopes_with_pools
+    is_last_step = bool(scopes) and scopes[-1] == scope
+    return result.exit is not Exit.DONE or is_last_step
+
+
+def _is_hook_failure(result: Result | None) -> bool:
+    """Return whether the step has ended with a failed hook as its main cause."""
+    if result is None or result.exit is not Exit.REFUSED:
+        return False
+    causes = result.findings
+    return bool(causes) and causes[0].rule == "hook"
+
+
+def release_lease(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> str:
+    """Release the Lease when the Workflow exits, and store the run's result in it if no step could.
+
+    Transient errors are retried for OUTCOME_TIMEOUT. Return "" on success, or else an error text to append to the run's
+    status message.
+    """
+    last_run = None
+    if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
+        this_run = LastRun(
+            run_uid=parameters.workflow_uid,
+            workflow_name=parameters.workflow_name,
+            pool_generations={},
+            exit=None,
+            message="",
+            recorded_at=clock.now(),
+        )
+        last_run = with_run_result(this_run, result)
+
+    deadline = clock.now() + OUTCOME_TIMEOUT
+    while True:
+        try:
+            LeaseLock(cluster, clock, parameters).release(last_run)
+        except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
+            return ""
+        except KubeError as error:
+            is_transient = isinstance(error, Unreachable | Conflict)
+            if clock.now() >= deadline or not is_transient:
+                return f"the Lease could not be released: {error}"
+        else:
+            return ""
+        clock.wait(OUTCOME_RETRY_SECONDS)
+
+
+class _MachineAbsences:
+    """Tracks for how long each Machine that was rebooted or deleted has been missing."""
+
+    def __init__(self) -> None:
+        self._by_uid: Mapping[str, PollStreak] = {}
+        self._counted_at: datetime | None = None
+
+    def count(self, snapshot: Snapshot, lease_state: LeaseState) -> None:
+        """Note which Machines are missing from the snapshot. The same snapshot counts only once."""
+        if snapshot.taken_at == self._counted_at:
+            return
+        self._counted_at = snapshot.taken_at
+        present = {machine.uid for machine in snapshot.machines}
+        absent = {record.machine_uid for record in lease_state.remediations} - present
+        self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
+
+    def gone_uids(self, poll: Poll) -> list[str]:
+        return [uid for uid, absence in self._by_uid.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]

@@ -14,8 +14,8 @@ from guards.shared.suspension import WAIT_STEP
 from guards.steps.conclude import run_conclude
 from guards.steps.ending import run_report
 from guards.steps.environment import Environment
-from guards.steps.permissions import UNLISTED_CLUSTER_MESSAGE
 from guards.steps.preflight import GATE_TRIES, PREFLIGHT_POLL_INTERVAL, run_preflight
+from guards.steps.startup import UNLISTED_CLUSTER_MESSAGE
 from guards.steps.supervision import run_control_plane, run_workers
 from guards.steps.wait import run_wait
 

@@ -27,12 +27,12 @@ from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.permits import read_gate
 from guards.parameters import Parameters
-from guards.runner.backstop.idle_cluster import build_first_poll
-from guards.runner.final_notification import send_final_notification
+from guards.runner.backstop.clusters import build_first_poll
 from guards.runner.last_departures import record_last_departures
+from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_ending, record_failure_notified
 from guards.runner.revocation import revoke_all
-from guards.runner.run_outcome import release_lease
+from guards.runner.session import release_lease
 from guards.shared.cli_hints import cli_hint
 from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy
 from guards.steps.environment import Environment

@@ -20,9 +20,8 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.requests.stops import record_passed_preflight
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.preflight import preflight
-from guards.core.rollout.preflight_results import refuse_without_gate
-from guards.core.rollout.rules.preflight_waits import wait_before_refusing
+from guards.core.rollout.preflight import preflight, refuse_without_gate
+from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding, Result
@@ -34,16 +33,22 @@ from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.lease.requests import add_last_copies, update_request_record
 from guards.parameters import Parameters, Scope
-from guards.runner.gate_probe import gate_inactive_reason
+from guards.runner.gatekeeper import gate_inactive_reason
 from guards.runner.poller import Poller
 from guards.runner.requests import admit_run, with_start_advice
 from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import triggered_workflow_name
 from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
-from guards.steps.permissions import has_lease
-from guards.steps.saved_state import peek_lease, read_earlier_stop, read_workflow_state
-from guards.steps.startup import first_poll, log_step_header, new_poller
+from guards.steps.startup import (
+    first_poll,
+    has_lease,
+    log_step_header,
+    new_poller,
+    peek_lease,
+    read_earlier_stop,
+    read_workflow_state,
+)
 
 PREFLIGHT_POLL_INTERVAL = timedelta(seconds=10)
 """The interval between polls while preflight waits."""

@@ -1,9 +1,40 @@
-"""How every polling step begins: it logs a header, creates its poller, and takes the first snapshot."""
+"""How every polling step begins.
 
+It logs a header, creates its poller, and checks its RBAC permissions, so that a missing one fails the step at its
+start. It then takes the first snapshot, and reads what the run has saved before this pod started, from the Cluster's
+Lease and from the run's Workflow.
+"""
+
+from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 
+from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
+from guards.core.observations import Stop, WorkflowState
+from guards.core.requests.stops import stop_binding
+from guards.core.verdict import Result
+from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
+from guards.kube.api.permissions import (
+    is_cluster_unlisted,
+    missing_lease_permissions,
+    missing_permissions,
+    missing_permit_permissions,
+    used_kinds,
+)
+from guards.kube.argo import suspensions
+from guards.kube.argo.approvals import read_given_approvals
+from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
+from guards.kube.argo.rounds import read_rounds_state
+from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.step_results import was_retried
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
+from guards.kube.errors import Forbidden, NotFound
+from guards.kube.fields import get_str
+from guards.kube.lease.lock import LeaseLock
+from guards.kube.lease.requests import read_request_record
+from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.probes.prober import Prober
 from guards.runner.notifier import Notifier
@@ -11,9 +42,12 @@ from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.session import LeaseSession
 from guards.shared.preconditions import parse_probes
+from guards.shared.remedies import safe_remedy
 from guards.steps.environment import Environment
-from guards.steps.permissions import (
-    require_step_permissions,
+
+UNLISTED_CLUSTER_MESSAGE = (
+    "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
+    "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
 )
 
 
@@ -52,7 +86,7 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
     polling. If one is missing, it is reported as a problem of the affected pool.
     """
-    require_step_permissions(environment, parameters, poller)
+    _require_step_permissions(environment, parameters, poller)
     return poller.poll()
 
 
@@ -60,3 +94,119 @@ def new_notifier(environment: Environment, session: LeaseSession) -> Notifier | 
     if not environment.receiver:
         return None
     return Notifier(environment.clock, environment.journal, environment.receiver, session)
+
+
+def _require_step_permissions(environment: Environment, parameters: Parameters, poller: Poller) -> None:
+    """Raise Forbidden unless the step may read its Workflow and the Cluster's objects, and use the RolloutPermit."""
+    namespace = parameters.workflow_namespace
+    if namespace:
+        poller.call_with_retries(lambda: require_permissions(environment, [WORKFLOW], namespace, ["get"]))
+    poller.call_with_retries(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
+    poller.call_with_retries(lambda: _raise_if_missing(missing_permit_permissions(environment.cluster, parameters)))
+
+
+def has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
+    """Return whether the run uses a Lease. Only Clusters that are listed in the config file have one.
+
+    Raise Forbidden if the Cluster is listed but RBAC denies one of `verbs` on its Lease. The caller must first check
+    that the Cluster exists.
+    """
+    missing = poller.call_with_retries(lambda: missing_lease_permissions(environment.cluster, parameters, verbs))
+    if not missing:
+        return True
+
+    is_unlisted = poller.call_with_retries(lambda: is_cluster_unlisted(environment.cluster, parameters))
+    if is_unlisted:
+        message = UNLISTED_CLUSTER_MESSAGE.format(parameters.cluster_name)
+        environment.journal.log_line(environment.clock.now(), message)
+        return False
+    raise _permission_error(missing)
+
+
+def require_permissions(
+    environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ_VERBS
+) -> None:
+    _raise_if_missing(missing_permissions(environment.cluster, kinds, namespace, verbs))
+
+
+def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
+    """Return the RBAC read permissions that the step needs but lacks.
+
+    Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
+    control plane.
+    """
+    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
+    namespace = parameters.cluster_namespace
+    provider_kinds = adapter.kinds if adapter else ()
+    missing = missing_permissions(cluster, used_kinds(parameters, provider_kinds), namespace)
+    if missing and adapter:
+        with suppress(Forbidden, NotFound):
+            cluster_object = cluster.get(CLUSTER, namespace, parameters.cluster_name)
+            actual_kind = get_str(cluster_object, "spec", "controlPlaneRef", "kind")
+            if actual_kind != adapter.kind.name:
+                return missing_permissions(cluster, used_kinds(parameters, provider=()), namespace)
+    return missing
+
+
+def _raise_if_missing(missing: list[str]) -> None:
+    if missing:
+        raise _permission_error(missing)
+
+
+def _permission_error(missing: list[str]) -> Forbidden:
+    apply_roles = safe_remedy("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
+    return Forbidden("; ".join(missing)).advising(apply_roles)
+
+
+def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
+    """Return the state stored in the Lease, and any other run that holds it, without acquiring the Lease."""
+    return poller.call_with_retries(
+        LeaseLock(environment.cluster, environment.clock, parameters).read_without_acquiring
+    )
+
+
+def read_earlier_stop(environment: Environment, parameters: Parameters, poller: Poller) -> Stop:
+    """Return the stop that binds this run, whose request must be recorded by now."""
+    if not grants_permits(parameters):
+        return Stop()
+    record = poller.call_with_retries(lambda: read_request_record(environment.cluster, parameters))
+    return stop_binding(record, parameters)
+
+
+def read_workflow_state(
+    environment: Environment, parameters: Parameters, poller: Poller, *, uses_lease: bool = False
+) -> WorkflowState:
+    """Read this run's Argo Workflow, and return the approvals that operators have given and the state of its steps.
+
+    An approval is recorded only as a resumed Suspend node in the Workflow's status. A pod cannot forge one, because
+    pods have no permission to write that status.
+    """
+    if not grants_permits(parameters):
+        return WorkflowState()
+
+    namespace = parameters.workflow_namespace
+    name = parameters.workflow_name
+    workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
+    nodes = nodes_by_id(workflow)
+    return WorkflowState(
+        earlier_stop=read_earlier_stop(environment, parameters, poller) if uses_lease else Stop(),
+        granted_approval_ids=read_given_approvals(workflow),
+        can_suspend=suspensions.can_suspend(workflow),
+        is_stopping=stops_after_machine(workflow),
+        holds_semaphore=bool(find_queue_nodes(nodes.values())),
+        rounds_status=read_rounds_state(workflow, nodes),
+    )
+
+
+def stored_result(
+    environment: Environment, parameters: Parameters, step: str, lease_state: LeaseState
+) -> Result | None:
+    """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
+    last_run = lease_state.last_run
+    if last_run is None or last_run.exit is None:
+        return None
+    if not has_run_ended(lease_state, parameters.workflow_uid):
+        return None
+    workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    is_automatic_retry = was_retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
+    return last_run.result if is_automatic_retry else None

@@ -6,12 +6,18 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.parameters import Parameters, Scope
 from guards.runner.revocation import grants_permits
-from guards.runner.standby import WaitLoop, WaitSession
-from guards.runner.waiting_workflow import fetch_workflow_and_track_approval, waiting_scope
+from guards.runner.standby import WaitLoop, WaitSession, fetch_workflow_and_track_approval, waiting_scope
 from guards.shared.suspension import WAIT_STEP
 from guards.steps.environment import Environment
-from guards.steps.saved_state import peek_lease, read_earlier_stop, stored_result
-from guards.steps.startup import first_poll, log_step_header, new_notifier, new_poller
+from guards.steps.startup import (
+    first_poll,
+    log_step_header,
+    new_notifier,
+    new_poller,
+    peek_lease,
+    read_earlier_stop,
+    stored_result,
+)
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 
 from guards.drill.rows import DrillRow, parse_rows
-from guards.drill.trials import STUCK_POD_GRACE
+from guards.drill.verdict import STUCK_POD_GRACE
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client

@@ -27,7 +27,7 @@ from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
 from guards.core.requests.stops import stop_binding
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.tracking.pinning import create_pinned_pool
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW

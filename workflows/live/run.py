@@ -32,7 +32,7 @@ from guards.kube.argo.submissions import read_origin
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.runner.run_result import REPORT_TEMPLATE, read_run_result
+from guards.runner.follower import REPORT_TEMPLATE, read_run_result
 from guards.shared.ending_steps import CONCLUDE_STEP
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
 from guards.shared.semaphore import QUEUE_TEMPLATE, QUEUE_TEMPLATES

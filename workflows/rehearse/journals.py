@@ -6,8 +6,7 @@ from io import StringIO
 
 from guards.core.history import Event
 from guards.core.verdict import Finding
-from guards.output.formatting import LINE_LIMIT
-from guards.output.journal import Journal
+from guards.output.journal import LINE_LIMIT, Journal
 from guards.shared.text import printable
 from workflows.rehearse.rehearsal import Line
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from guards.core.model import Pool as LivePool
 from guards.core.model import Snapshot
-from guards.core.rollout.tracking.timings import measure_pace
+from guards.core.rollout.tracking.replacements import measure_pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
 from guards.kube.capi.drains import read_drain_timeout

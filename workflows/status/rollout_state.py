@@ -12,10 +12,9 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
-from guards.core.rollout.tracking.completion import describe_unfinished, outdated_machines_in
+from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished, outdated_machines_in
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
-from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
-from guards.core.rollout.tracking.stall import progress_and_timeout
+from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.parameters import Scope

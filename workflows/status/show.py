@@ -10,7 +10,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.stops import deleted_run_result
 from guards.kube.errors import NotFound
-from guards.runner.run_result import unknown_outcome
+from guards.runner.follower import unknown_outcome
 from guards.shared.durations import format_duration
 from guards.shared.sentences import UNLIMITED
 from guards.shared.text import printable

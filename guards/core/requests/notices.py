@@ -47,8 +47,8 @@ from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.stopping import replacements_to_finish
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, are_all_available, is_halted
+from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.rollout.tracking.work_left import describe_work_left
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.exits import Exit

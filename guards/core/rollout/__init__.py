@@ -1,4 +1,13 @@
-"""Decide whether a run may start, continues, is complete or fails: the preflight checks and the budget rules."""
+"""Decide whether a run may start, continues, is complete or fails. Nothing here does I/O.
+
+At each poll, `advance` updates the run state with `tracking/`, and `decide` applies `rules/` to it. Start there.
+
+- Whether a run starts: `preflight`, and `preflight_waits` if it polls again first
+- When hooks run: `rounds`. What they receive: `hook_calls`
+- When a suspended run continues: `standby`
+- The public guards, which have only one poll: `moment`
+- Log lines, status messages and notifications: `messages/`
+"""
 
 from collections.abc import Callable, Iterator
 

@@ -16,14 +16,12 @@ from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
-from guards.core.rollout.preflight import preflight
-from guards.core.rollout.preflight_at_rest import SETTLE_PERIOD
-from guards.core.rollout.preflight_results import refuse_without_gate
+from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
+from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
-from guards.core.rollout.rules.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.requirements import check_pools_exist
-from guards.core.rollout.rules.step_end import replacements_to_await
+from guards.core.rollout.rules.waiting import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result, prepend_remedies

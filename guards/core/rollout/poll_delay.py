@@ -9,11 +9,11 @@ from guards.core.gate.transitions import time_until_next_deadline
 from guards.core.poll import Poll, timestamp_age
 from guards.core.rollout.rules.budget import SUSTAINED_VIOLATIONS
 from guards.core.rollout.rules.counts import count_watched_budgets, handover_ends_in
-from guards.core.rollout.rules.idle import STEP_IS_IDLE
+from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.tracking.attention import time_to_next_reminder
-from guards.core.rollout.tracking.hold_time import preparation_poll_interval
-from guards.core.rollout.tracking.rounds import rounds_in_hook_stage
-from guards.core.rollout.tracking.work_left import ROLLOUT_COMPLETE
+from guards.core.rollout.tracking.completion import ROLLOUT_COMPLETE
+from guards.core.rollout.tracking.preparations import preparation_poll_interval
+from guards.core.rollout.tracking.running_hooks import rounds_in_hook_stage
 from guards.parameters import Scope
 
 REMEDIATION_POLL_INTERVAL = timedelta(minutes=1)

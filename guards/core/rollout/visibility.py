@@ -7,7 +7,7 @@ API server's clock keeps jumping, they no longer show for how long. A run waits 
 from guards.core.gate.commands import inspect_cluster_remedy
 from guards.core.gate.machines.roster import is_departing
 from guards.core.poll import Poll
-from guards.core.rollout.messages.clock import COMPARE_CLOCKS
+from guards.core.rollout.messages.remarks import COMPARE_CLOCKS
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, is_clock_unstable_too_long
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
 from guards.core.verdict import Finding

@@ -1,36 +1,49 @@
 """The part of the periodic `backstop` step that visits each Cluster, to find work that nothing is attending to.
 
-A Cluster with an unfinished run is left to that run, and a person is notified only if the run has stalled. For any
-other Cluster, `IdleCluster` may start a run. In both cases, credentials that expire soon are announced.
+A Cluster with an unfinished run is left to that run, and a person is notified only if the run has stalled.
+
+For any other Cluster, the `RequestRecord` in its Lease says what the last run was asked to do and how it ended. If
+machines wait for a rollout that has been asked for, the backstop starts a run. For other waiting work it notifies a
+person. In both cases, credentials that expire soon are announced.
+
+Each delivery is recorded in the Cluster's Lease, so that the step does not repeat a notice every time it runs.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 
+from guards.core.checkpoint import with_history
 from guards.core.lease_state import LeaseState
+from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.requests import notices
-from guards.core.requests.continuation import record_backstop_pass
+from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
-from guards.core.verdict import Finding
+from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.notifications import backstop_message
+from guards.core.rollout.preflight import preflight
+from guards.core.run_state import RunState
+from guards.core.verdict import Decision, Finding
+from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.kube.access import WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.argo.unfinished import list_unfinished_runs
 from guards.kube.capi.health_checks import ParsedHealthCheck
 from guards.kube.capi.observe import Observer
-from guards.kube.errors import KubeError, NotFound
+from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
-from guards.kube.lease.requests import read_request_record
+from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import KNOBS, Parameters
-from guards.runner.backstop.idle_cluster import IdleCluster, build_first_poll
-from guards.runner.backstop.notice_sender import NoticeSender
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
-from guards.shared.naming import WORKFLOW_TEMPLATE
+from guards.shared import sentences
+from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from guards.subcommand_parameters import BackstopParameters
 
 
@@ -56,7 +69,7 @@ class ClusterPass:
         self.clock = clock
         self.backstop = backstop
         self.services = services
-        self._sender = NoticeSender(api, services.find_receiver)
+        self._sender = _NoticeSender(api, services.find_receiver)
         self._health_checks: dict[str, list[ParsedHealthCheck]] = {}  # a cache that the Clusters share
 
     def visit_all(self) -> Iterator[BackstopReport]:
@@ -111,7 +124,7 @@ class ClusterPass:
             yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
             record = record_backstop_pass(poll, record)
-            idle_cluster = IdleCluster(
+            idle_cluster = _IdleCluster(
                 api=self.api,
                 sender=self._sender,
                 backstop=self.backstop,
@@ -136,3 +149,110 @@ class ClusterPass:
             if notice:
                 return self._sender.send_if_due(poll, record, notice)
         return BackstopReport("has a run")
+
+
+@dataclass
+class _NoticeSender:
+    """Sends the notices of one pass over all Clusters."""
+
+    api: ManagementCluster
+    find_receiver: Callable[[Parameters], Receiver | None]
+    _receiver_errors: dict[str, str] = field(default_factory=dict)
+    """The error of each receiver that has failed in this pass, by the name of its Secret.
+
+    Such a receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
+    """
+
+    def send_if_due(self, poll: Poll, record: RequestRecord, notice: BackstopNotice) -> BackstopReport:
+        """Send a notice to the Cluster's receiver if it is due, record the delivery, and return the log line."""
+        parameters = poll.parameters
+        now = poll.snapshot.server_time
+        report = BackstopReport(sentences.format_findings(notice.findings), is_noteworthy=True)
+        if not notices.is_notice_due(notice, record, now):
+            return report
+        receiver = self.find_receiver(parameters)
+        if receiver is None:
+            return replace(report, has_unsent_alert=not notice.is_deliberate)
+
+        run_name = record.request.submission.name if record.request else ""
+        # Only another attempt to send the same notice has the same ID.
+        last_sent_at = max(record.notified_at_by_topic.values(), default=None)
+        key = f"{notice.topic} {notice.causes} {record.waiting_since} {last_sent_at} {now:%F}"
+        message = backstop_message(poll, run_name, key, notice.findings, is_urgent=not notice.is_deliberate)
+
+        problem = self._receiver_errors.get(parameters.notify_secret)
+        if not problem:
+            problem = receiver.send(message)
+        if problem:
+            self._receiver_errors[parameters.notify_secret] = problem
+            return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
+        update_request_record(self.api, parameters, lambda stored: notices.with_delivery(stored, notice, now))
+        return report
+
+
+@dataclass(frozen=True, kw_only=True)
+class _IdleCluster:
+    """A Cluster without a run, as the backstop has just read it."""
+
+    api: ManagementCluster
+    sender: _NoticeSender
+    backstop: BackstopParameters
+    settings: Mapping[str, str]
+    """The parameters that a run for this Cluster gets if it is submitted without arguments."""
+    poll: Poll
+    lease_state: LeaseState
+    stored_record: RequestRecord
+
+    def start_or_notify(self, record: RequestRecord, *, may_start: bool) -> BackstopReport:
+        """Store the updated record. If work is waiting, start a run for it, or else notify an operator."""
+        # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
+        if not self._replace_record(self.stored_record, record):
+            return BackstopReport("a run or a stop came during this pass")
+        if record.waiting_since is None:
+            return BackstopReport("has nothing to do")
+        if may_start and (run_name := self._start_run(record)):
+            return BackstopReport(f"started {run_name}", is_noteworthy=True)
+
+        cluster = self.poll.snapshot.cluster
+        has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
+        notice = notices.waiting_work_notice(self.poll, record, self.lease_state, has_trigger=has_trigger)
+        if notice:
+            return self.sender.send_if_due(self.poll, record, notice)
+        return BackstopReport("has just changed")
+
+    def _start_run(self, record: RequestRecord) -> str:
+        """Create the run that has been asked for, if its preflight would pass. Return its name, or else ""."""
+        arguments = arguments_of_next_run(self.poll, record, self.lease_state, self.backstop.starts)
+        if arguments is None:
+            return ""
+
+        snapshot = self.poll.snapshot
+        namespace = self.backstop.workflow_namespace
+        run_poll = build_first_poll(snapshot, self.lease_state, read_parameters({**self.settings, **arguments}))
+        preflight_result = preflight(run_poll, self.lease_state, newer_run=None, holder=None)
+        if preflight_result.decision is not Decision.ROLL:
+            return ""
+
+        name = next_run_name(snapshot, record, run_poll.parameters)
+        target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
+        body = build_run_workflow({"name": name}, namespace, target | arguments, self.backstop.instance_id)
+        body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
+
+        with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
+            self.api.create(WORKFLOW, namespace, body)
+        self._replace_record(record, replace(record, pending_run_name=name))
+        return name
+
+    def _replace_record(self, before: RequestRecord, after: RequestRecord) -> bool:
+        """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
+
+        def swap_if_unchanged(stored: RequestRecord) -> RequestRecord:
+            return after if stored == before else stored
+
+        return update_request_record(self.api, self.poll.parameters, swap_if_unchanged) == after
+
+
+def build_first_poll(snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters) -> Poll:
+    """Return the poll that a run would begin with if it started now."""
+    run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
+    return build_poll(run_state, snapshot, parameters)

@@ -6,8 +6,7 @@ from guards.core.poll import Poll
 from guards.kube.access import Kind, pluralize_kind
 from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
-from guards.runner.host_keeper import FreedHostTracker
-from guards.runner.host_rebooter import HostRebooter
+from guards.runner.freed_hosts import FreedHostTracker, HostRebooter
 from guards.runner.session import LeaseSession
 from tests.guards.runner.api_server import RUN, ApiServer
 from tests.support.core.builders import WORKERS, after

@@ -17,8 +17,7 @@ from guards.core.verdict import Finding, Verdict, Wait
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.permits import MAX_MESSAGE_CHARS
-from guards.runner.gate_probe import gate_inactive_reason
-from guards.runner.gatekeeper import Gatekeeper
+from guards.runner.gatekeeper import Gatekeeper, gate_inactive_reason
 from guards.runner.session import LeaseSession
 from guards.shared.policy_reply import GATES_DELETE_MARKER
 from guards.shared.preconditions import Probe
@@ -454,7 +453,7 @@ def test_kubeadm_provider_needs_an_admission_policy_that_also_gates_machine_dele
 
 
 def test_permit_that_violates_an_invariant_is_not_written_and_fails_the_run_as_a_bug(monkeypatch):
-    monkeypatch.setattr("guards.runner.permit_reconciler.permits_to_grant", lambda *_: (CP1,))
+    monkeypatch.setattr("guards.runner.gatekeeper.permits_to_grant", lambda *_: (CP1,))
     step = Step(cp="old old+rebooting old")
     verdict = step.after_poll()
     assert WRITE not in step.requests

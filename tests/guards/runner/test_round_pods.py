@@ -17,8 +17,7 @@ from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.kube.lease.encoding import encode_lease_state
-from guards.runner.round_observer import MAX_LEASE_SILENCE
-from guards.runner.rounds import run_round
+from guards.runner.rounds import MAX_LEASE_SILENCE, run_round
 from guards.shared.stages import Stage
 from guards.subcommand_parameters import RoundParameters
 from tests.support.core.builders import NOON, parameters

@@ -12,8 +12,7 @@ from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import Conflict, NotFound, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import USER_PARAMETER_SPECS
-from guards.runner.submitted_run import submitted_run_name
-from guards.runner.submitter import findings_json, run_submit
+from guards.runner.submitter import findings_json, run_submit, submitted_run_name
 from guards.simulator import Simulation
 from tests.support.status.world import node, run
 

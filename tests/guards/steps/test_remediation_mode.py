@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.evidence import Credential
-from guards.steps.remediation import describe_mode, remediation_disabled_reason
+from guards.steps.supervision import describe_mode, remediation_disabled_reason
 from guards.talos.ports import NoCredential
 from tests.support.core.builders import parameters
 

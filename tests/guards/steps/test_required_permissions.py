@@ -162,5 +162,5 @@ def test_retried_pod_reuses_the_result_stored_by_a_pod_that_died(
 ) -> None:
     bench = Bench()
     bench.simulation.put_workflow(RUN, UID, nodes=nodes("workers", *["Failed"] * (attempts - 1), "Running"))
-    found = steps.saved_state.stored_result(bench.world(), bench.settings(), Scope.WORKERS, LeaseState(last_run=last))
+    found = steps.startup.stored_result(bench.world(), bench.settings(), Scope.WORKERS, LeaseState(last_run=last))
     assert found == expected

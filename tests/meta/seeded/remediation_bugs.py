@@ -68,14 +68,14 @@ BUGS = (
     ),
     Bug(
         "n-health-check",
-        "guards/core/rollout/rules/remediation_requirements.py",
+        "guards/core/rollout/rules/requirements.py",
         "timeout is not None and timeout < stuck_after",
         "False",
         "tests/guards/core/rollout/test_preflight.py::test_preflight_refuses_a_run_if_a_machine_health_check_would_preempt_the_runs_own_remediation",
     ),
     Bug(
         "n-stuck-after",
-        "guards/core/rollout/rules/remediation_requirements.py",
+        "guards/core/rollout/rules/requirements.py",
         "stuck_after >= limit",
         "False",
         "tests/guards/core/rollout/test_preflight.py::test_stuck_after_must_be_shorter_than_the_timeout_when_remediation_is_enabled",

@@ -8,7 +8,7 @@ DECIDE = "guards/core/rollout/decide.py"
 DONE = "guards/core/rollout/tracking/completion.py"
 PROOF = "guards/core/remediation/proof.py"
 SILENCE = "guards/core/remediation/silence.py"
-OUT = "tests/guards/core/rollout/test_the_end_of_an_outage.py::"
+OUT = "tests/guards/core/rollout/tracking/test_the_end_of_an_outage.py::"
 N = "tests/guards/core/rollout/test_incomplete_rollouts.py::"
 B = "tests/guards/runner/remediation/test_reboot_proof_and_clocks.py::"
 S = "tests/guards/core/remediation/test_silence_that_counts.py::"
@@ -16,17 +16,17 @@ S = "tests/guards/core/remediation/test_silence_that_counts.py::"
 BUGS = (
     # outages
     Bug("o-ends-in-full-sight", "guards/core/rollout/visibility.py", " and is_cluster_unreachable(poll.snapshot):", ":",
-        OUT + "test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_next_poll"),
+        "tests/guards/core/rollout/tracking/test_the_end_of_an_outage.py::test_step_survives_an_overlong_outage_if_the_workload_api_is_back_by_its_next_poll"),
     # clocks
     # handover pairs
     # etcd members
     # incomplete rollouts
     Bug("n-old-lists", DECIDE, "    if not snapshot.is_full_read:\n", "    if False:\n", N + "test_success_is_reported_only_after_relisting_every_resource_kind"),
-    Bug("n-update-in-place", "guards/core/rollout/tracking/work_left.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None", "None",
+    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None", "None",
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
-    Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
+    Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/progress.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),
-    Bug("n-last-machine-unhealthy", "guards/core/rollout/preflight_at_rest.py", "<= counts.max_unavailable\n        and counts.unexcused_missing_count", "< 0\n        and counts.unexcused_missing_count",
+    Bug("n-last-machine-unhealthy", "guards/core/rollout/preflight.py", "<= counts.max_unavailable\n        and counts.unexcused_missing_count", "< 0\n        and counts.unexcused_missing_count",
         N + "test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_is_being_replaced"),
     Bug("n-unknown-is-done", DONE, "    if pool.unknown_state_reasons:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),

@@ -17,7 +17,7 @@ from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
-from guards.runner import attention, gate_probe, gatekeeper, own_workflow, permit_writer
+from guards.runner import attention, gatekeeper, own_workflow, permit_writer
 from tests.support.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot
 from tests.support.core.updates import updated, updating
 
@@ -153,7 +153,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     monkeypatch.setattr(permit_writer, "matches_stored_status", Mock(return_value=False))
     monkeypatch.setattr(attention, "try_publish_attention", Mock())
     monkeypatch.setattr(
-        gate_probe, "probe_enforcement", Mock(return_value=Mock(inactive_reason=None, no_expiry_reason="no clock"))
+        gatekeeper, "probe_enforcement", Mock(return_value=Mock(inactive_reason=None, no_expiry_reason="no clock"))
     )
     monkeypatch.setattr(own_workflow, "not_rolling_reason", Mock(return_value=None))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(

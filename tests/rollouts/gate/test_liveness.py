@@ -5,7 +5,7 @@ removals.
 import pytest
 
 from guards.parameters import Parameters
-from guards.runner.gate_probe import gate_inactive_reason
+from guards.runner.gatekeeper import gate_inactive_reason
 from guards.simulator import METAL, faults, permits
 from tests.support.rollouts.harness import Cluster, W
 from tests.support.simulator import permit_edits

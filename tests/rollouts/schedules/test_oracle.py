@@ -50,8 +50,8 @@ def test_permit_may_stay_valid_after_a_failure_only_for_its_lifetime(age, found)
 @pytest.mark.parametrize(
     ("target", "effect", "found"),
     [
-        ("guards.runner.permit_reconciler.permits_to_grant", {"return_value": ()}, {"stuck"}),
-        ("guards.runner.permit_reconciler.permits_to_grant", {"side_effect": KeyError}, {"stuck", "bug"}),
+        ("guards.runner.gatekeeper.permits_to_grant", {"return_value": ()}, {"stuck"}),
+        ("guards.runner.gatekeeper.permits_to_grant", {"side_effect": KeyError}, {"stuck", "bug"}),
         (
             "guards.runner.permit_writer.find_permit_violations",
             {"return_value": [Violation("budget", "")]},

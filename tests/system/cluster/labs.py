@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from ci.cluster import lab
-from guards.core.rollout.preflight_at_rest import SETTLE_PERIOD
+from guards.core.rollout.preflight import SETTLE_PERIOD
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for, wait_for_lab
 from tests.system.cluster.recording import is_ready
 from workflows.site import load

@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.runner.run_result import read_run_result
+from guards.runner.follower import read_run_result
 from tests.system.cluster.argo_server import NAME, Server, put, serving, store
 from tests.system.cluster.management import SITE, Management, Object, Run
 from workflows import RunError, submit, wait, workflow_template

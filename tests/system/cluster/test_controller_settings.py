@@ -16,7 +16,7 @@ import yaml
 
 from ci.cluster import argo
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
-from guards.runner.run_result import read_run_result
+from guards.runner.follower import read_run_result
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from tests.system.cluster.management import SITE, Management, Object, Run, wait_for
 from workflows import export

@@ -8,7 +8,7 @@ from guards.core.lease_state import LeaseState, ReplacementDurations
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.timings import MAX_STORED_POOLS, measure_pace, updated_paces
+from guards.core.rollout.tracking.replacements import MAX_STORED_POOLS, measure_pace, updated_paces
 from guards.core.run_state import RunState
 from guards.kube.lease.annotations import PACE_KEY
 from guards.kube.lease.encoding import encode_lease_state

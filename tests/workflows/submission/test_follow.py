@@ -17,8 +17,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.errors import Unreachable
-from guards.runner.follower import WorkflowFollower
-from guards.runner.run_result import read_run_result
+from guards.runner.follower import WorkflowFollower, read_run_result
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 

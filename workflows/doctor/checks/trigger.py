@@ -14,7 +14,7 @@ from guards.kube.fields import get_label, get_list, get_str, get_time
 from guards.kube.lease.parsing import parse_request_record
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.runner.backstop.generations import read_generation
+from guards.runner.backstop.lost_events import read_generation
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import KEY_PREFIX, lease_name
 from guards.shared.resources import EVENT_BUSES

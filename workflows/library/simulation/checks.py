@@ -17,8 +17,8 @@ from guards.kube.api.clock import ServerClock
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
-from guards.library.recorded import flatten_objects
 from guards.library.results import Finding, GuardError, Result
+from guards.library.sources import flatten_objects
 from guards.shared.check_specs import Check, ObjectCheck, decode_checks
 from guards.shared.labels import meets_host_requirement
 from guards.shared.text import printable

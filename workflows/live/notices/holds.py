@@ -26,7 +26,7 @@ from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll, is_available
-from guards.core.rollout.rules.idle import STEP_IS_IDLE
+from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.rules.requirements import EXEMPT_REMEDY
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits

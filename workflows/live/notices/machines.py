@@ -13,8 +13,7 @@ from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import is_available
-from guards.core.rollout.tracking.completion import is_outdated, pool_blocked_reason
-from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
+from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated, pool_blocked_reason
 from guards.core.verdict import Finding
 from guards.core.wording import names_with_verb
 from guards.parameters import Scope

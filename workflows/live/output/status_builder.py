@@ -15,8 +15,7 @@ from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
-from guards.core.rollout.tracking.completion import is_outdated
-from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
+from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
 from guards.shared import sentences
 from guards.shared.text import printable

@@ -14,9 +14,8 @@ from guards.core.history import Event, MachineChanged, MachineState, MachineWait
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_available_uids
 from guards.core.replacements import ReplacementRecords
-from guards.core.rollout.tracking.connectivity import counts_as_ready
-from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
-from guards.core.rollout.tracking.outage_attribution import is_explained_by_outage
+from guards.core.rollout.tracking.completion import describe_machine_wait
+from guards.core.rollout.tracking.connectivity import counts_as_ready, is_explained_by_outage
 from guards.core.rollout.tracking.replacements import is_new_in_run
 
 

@@ -6,7 +6,8 @@ instead of waiting for its timeout. The finding that says why is the "blocker".
 There is no dead end in watch mode, or while a permit can be granted. A run that was asked to stop and a repair run have
 rules of their own. For any other run, these cases are tried in order:
 
-1. The operator has asked for a retry that is impossible.
+1. The operator has asked for a retry that is impossible. A retry replaces a faulty successor once more. The operator
+   names it with `--machine` (the parameter `repair_machines`) in a run that is not a repair run.
 2. The next pool is blocked by a rule that waiting cannot satisfy.
 3. Workers are missing until the control plane is upgraded, and this run does not cover the control plane.
 4. The run waits for the replacement of a failed machine, which only another run may permit.
@@ -17,21 +18,23 @@ rules of their own. For any other run, these cases are tried in order:
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.retry_runs import with_revert_retry
+from guards.core.explain.retry_runs import suggest_retries, with_revert_retry
 from guards.core.gate import commands
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.conditions.priority import precedes_control_plane, takes_only_failed_successors
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds.order import control_plane_run_holds
-from guards.core.gate.machines.removals import Removal
+from guards.core.gate.machines.removals import Removal, is_named_retry
+from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
+from guards.core.gate.replacements.records import retried_records
 from guards.core.poll import Poll
-from guards.core.rollout.rules.repair_obstacles import operator_needed_finding
-from guards.core.rollout.rules.retry_requests import find_impossible_retry
+from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.rollout.rules.stopping import completed_stop_finding, replacements_to_finish
 from guards.core.verdict import Finding
+from guards.core.wording import join_truncated
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import new_run_remedy
+from guards.shared.remedies import inspection_remedy, new_run_remedy
 from guards.shared.rules import look_up_rule
 
 
@@ -43,7 +46,7 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
         return completed_stop_finding(poll)
     if poll.parameters.repair:
         return operator_needed_finding(poll)
-    if retry_refusal := find_impossible_retry(poll):
+    if retry_refusal := _find_impossible_retry(poll):
         return retry_refusal
 
     next_plan = _find_next_plan(poll, step)
@@ -128,3 +131,42 @@ def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, repair: Remova
         return takes_only_failed_successors(poll, repair)
     # A failed machine of another scope uses this pool's budget only if the whole cluster shares one.
     return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER
+
+
+def check_retry_names(poll: Poll) -> Iterator[Finding]:
+    """Refuse the run if `--machine` names a machine that cannot be retried.
+
+    If the name were ignored, the run would continue the rollout and wipe healthy machines instead.
+    """
+    retryable_names = {record.successor_name for record in retried_records(poll)}
+    invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
+    if invalid_names and not poll.parameters.repair:
+        names = join_truncated(invalid_names)
+        text = f"{names} cannot be retried: only the outdated successor of an open replacement can"
+        status_command = commands.cli(poll, "status")
+        check = inspection_remedy("check the name, and that a commit has outdated the machine", status_command)
+        yield Finding("retry", text, remedies=(check, commands.explain_remedy(poll)))
+
+
+def _find_impossible_retry(poll: Poll) -> Finding | None:
+    """Return why the run can retry none of the successors that `--machine` names, or None if it can.
+
+    The result is also None while a machine is unavailable, because the order of the removals may still change.
+    """
+    records = retried_records(poll)
+    if not records or is_any_unavailable(poll):
+        return None
+
+    reason = "Cluster API would remove another machine first, or could do so"
+    for pool_plan in plan(poll):
+        if not any(is_named_retry(poll, pool_plan.pool, removal) for removal in pool_plan.removals):
+            continue
+        if not poll.parameters.covers(pool_plan.pool.scope):
+            reason = f"{pool_plan.pool} is not in this run's scope"
+        elif waits_for_control_plane(poll.snapshot, pool_plan.pool):
+            reason = "Cluster API creates no successor until the control plane has its new version"
+        else:
+            return None
+
+    successor_names = join_truncated(record.successor_name for record in records)
+    return Finding("retry", f"{successor_names} cannot be retried: {reason}", remedies=suggest_retries(poll, records))

@@ -20,8 +20,8 @@ from guards.core.poll import (
     timestamp_age,
     update_end_time,
 )
+from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.outlook import has_repairs
-from guards.core.rollout.rules.spare_workers import spare_worker_uids
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, with_causes

@@ -1,26 +1,42 @@
-"""Decide whether a repair run may go on after a machine or a hook has failed.
+"""Decide when a repair run ends, and tell the operator what to do next.
 
-A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
-machines that were down when it began, and fails if another one goes down. After a failed `afterMachine` hook, it still
-replaces the workers that hold no data.
+A repair run replaces machines that are already down, once they have been down for the time `repairAfter`. The cluster
+may be over its budget, so the budget rules do not apply. The run tolerates the machines that were down when it began,
+and fails if another one goes down. After a failed `afterMachine` hook, it still replaces the workers that hold no data.
+
+It ends where an ordinary run would wait for an operator. For example, w-1 and w-2 are down, and the operator names only
+w-1. The run replaces w-1, and then ends at the rule that protects w-2's data. It does wait for whatever only needs
+time, such as a soak time or `repairAfter`.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
+from guards.core.explain.deletions import find_stuck_deletions
+from guards.core.explain.other_runs import is_over_budget, simulate_next_run
+from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate import commands
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
 from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
-from guards.core.gate.plan import is_in_step, plan
-from guards.core.gate.replacements.records import open_replacements
+from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import are_after_hooks_due
+from guards.core.gate.replacements.records import completion_waits, open_replacements
 from guards.core.model import Machine
-from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting
+from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope
-from guards.core.rollout.tracking.stall import progress_and_timeout
-from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, with_causes
+from guards.core.rollout.tracking.progress import progress_and_timeout
+from guards.core.rollout.tracking.running_hooks import has_running_hooks
+from guards.core.verdict import Finding, Wait
+from guards.core.wording import join_machine_names, names_with_verb, with_causes
 from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
 from guards.shared.rules import look_up_rule
 
 
@@ -75,3 +91,126 @@ def removes_empty_workers(poll: Poll, step: Scope) -> bool:
             if removal.loss is Loss.NOTHING and is_in_step(poll, step, pool_plan.pool, removal):
                 return True
     return False
+
+
+def operator_needed_finding(poll: Poll) -> Finding | None:
+    """Return why the repair run can do nothing more by itself. None while work is in progress."""
+    # The workers' step comes last, so its permits include those of the control plane.
+    if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
+        return None
+    for wait in poll.run_state.waits:
+        if wait.rule == "deadlock":  # the step has already been found idle with work left
+            return _with_repair_remedies(poll, Finding(wait.rule, wait.reason))
+
+    pool_plans = [pool_plan for pool_plan in plan(poll) if poll.parameters.covers(pool_plan.pool.scope)]
+    if any(_proceeds_without_operator(poll, pool_plan) for pool_plan in pool_plans):
+        return None
+    if stuck_deletion := next(find_stuck_deletions(poll), None):
+        return _with_repair_remedies(poll, stuck_deletion)
+    if _is_busy(poll):  # tested only now, because a stuck deletion also looks like work in progress
+        return None
+
+    obstacle = next(_lasting_obstacles(poll, pool_plans), None)
+    return _with_repair_remedies(poll, obstacle) if obstacle else None
+
+
+def _proceeds_without_operator(poll: Poll, pool_plan: PoolGatePlan) -> bool:
+    """Return whether the pool's removals are delayed only by something that ends without an operator."""
+    if pool_plan.waits:
+        return not any(_needs_operator(poll, wait) for wait in pool_plan.waits)
+    return pool_plan.blocking_finding is not None and pool_plan.blocking_finding.rule == "repair-after"
+
+
+def _is_busy(poll: Poll) -> bool:
+    """Return whether a machine is being created, started or removed, or hooks are running or due."""
+    for pool in poll.snapshot.pools:
+        creatable_replicas = pool.replicas - count_blocked_replicas(poll, pool)
+        if len(poll.snapshot.machines_in_pool(pool)) < creatable_replicas:
+            return True
+    if has_running_hooks(poll):
+        return True
+    if any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll)):
+        return True
+    return bool(machines_in_transition(poll))
+
+
+def _lasting_obstacles(poll: Poll, pool_plans: list[PoolGatePlan]) -> Iterator[Finding]:
+    """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
+    for pool_plan in pool_plans:
+        yield from (wait.finding for wait in pool_plan.waits if _needs_operator(poll, wait))
+        if pool_plan.blocking_finding and not pool_plan.waits and _outlasts_repair_run(pool_plan.blocking_finding):
+            yield replace(pool_plan.blocking_finding, subject=pool_plan.pool.reference)
+    for replacement in open_replacements(poll):
+        yield from (wait.finding for wait in completion_waits(poll, replacement) if _needs_operator(poll, wait))
+
+
+def _needs_operator(poll: Poll, wait: Wait) -> bool:
+    """Return whether the wait will not end without an operator.
+
+    For example, a storage health check may keep failing as long as a machine with data is down. But it also fails while
+    storage rebuilds on a successor, so it is first given `repairAfter` from when that successor became available.
+    """
+    if wait.rule == "workload":
+        return False  # a repair run does not wait for workloads to recover
+
+    available_times = (replacement.available_at for replacement in open_replacements(poll) if replacement.available_at)
+    may_be_rebuilding = any(
+        timestamp_age(available_at, poll) < poll.parameters.repair_after for available_at in available_times
+    )
+    if is_failing_check(wait):
+        return bool(down_machines_with_data(poll)) and not may_be_rebuilding
+    return wait.urgent  # such a wait pages an operator
+
+
+def describe_next_step(poll: Poll) -> Finding:
+    """Return the state in which a repair run leaves the cluster, and the next step."""
+    unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
+    down = [machine for machine in unavailable if machine.uid in damaged_uids(poll)]
+    if not down:
+        state = "nothing is left to repair"
+    elif all(poll.parameters.covers(machine.scope) for machine in down):
+        state = f"{names_with_verb(down)} still down, and no removal is pending"
+    else:
+        state = f"{names_with_verb(down)} still down, and no removal is pending in the scope of this run"
+
+    ordinary_poll = simulate_next_run(poll)
+    suggestions: tuple[Remedy, ...] = suggest_remedies(poll) if down else ()
+    if plan(ordinary_poll) and not is_over_budget(poll):
+        # A repair run that found nothing to do has not acknowledged an earlier failure.
+        submit = commands.submit(ordinary_poll, acknowledge=bool(down))
+        suggestions += (new_run_remedy(submit, text="continue the rollout"),)
+    return Finding("repair", state, remedies=suggestions)
+
+
+def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
+    """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed.
+
+    The general remedies for the cluster come first, then those of the cause. A general remedy that only submits this
+    same run again is dropped, because that run would stop at the same obstacle.
+    """
+    repeat_command = commands.submit_named_machines(poll)
+    suggestions = [remedy for remedy in suggest_remedies(poll) if not _consists_of(remedy, repeat_command)]
+    suggestions += _remedies_of_cause(cause)
+    if not _outlasts_repair_run(cause):
+        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
+        repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
+        suggestions.append(replace(repeat, loss=loss))
+    return replace(cause, remedies=tuple(suggestions))
+
+
+def _outlasts_repair_run(hold: Finding) -> bool:
+    """Return whether the hold ends every run, or needs an operator, for whom only an ordinary run waits."""
+    rule = look_up_rule(hold.rule)
+    return rule.ends_run or rule.ends_repair_run
+
+
+def _consists_of(remedy: Remedy, command: str) -> bool:
+    has_earlier_steps = bool(remedy.first)
+    return remedy.commands == (command,) and not has_earlier_steps
+
+
+def _remedies_of_cause(cause: Finding) -> list[Remedy]:
+    """Return the cause's own remedies. One that merely starts a run is kept only if the cause ends every run."""
+    if look_up_rule(cause.rule).ends_run:
+        return list(cause.remedies)
+    return [remedy for remedy in cause.remedies if not remedy.only_starts_a_run]

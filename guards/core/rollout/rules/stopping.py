@@ -9,7 +9,7 @@ from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT, describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated

@@ -17,12 +17,16 @@ from guards.core.explain.unused_permits import controller_may_retry
 from guards.core.gate.commands import inspect_machines_remedy, submit
 from guards.core.observations import Progress
 from guards.core.poll import Poll
-from guards.core.rollout.rules.wait_clock import active_time
+from guards.core.rollout.rules.waiting import active_time
 from guards.core.rollout.tracking.clock_skew import is_clock_catching_up
-from guards.core.rollout.tracking.machine_descriptions import summarize_unavailable
-from guards.core.rollout.tracking.retries import MAX_LOST_MACHINES, count_lost_machines
-from guards.core.rollout.tracking.stall import progress_and_timeout, scopes_to_await
-from guards.core.rollout.tracking.update_findings import in_place_findings
+from guards.core.rollout.tracking.completion import summarize_unavailable
+from guards.core.rollout.tracking.progress import (
+    MAX_LOST_MACHINES,
+    count_lost_machines,
+    progress_and_timeout,
+    scopes_to_await,
+)
+from guards.core.rollout.tracking.updates import in_place_findings
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope

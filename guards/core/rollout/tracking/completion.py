@@ -1,21 +1,83 @@
-"""List the reasons why a pool's rollout is unfinished, such as "2 machines of 3" or "1 outdated (worker-a)".
+"""Describe what a run still has to do, and confirm that it is done once nothing has been left for several polls.
 
-A pool is finished when there are none. The reasons come from the Machines, MachineSets and TalosConfigs themselves,
-because a pool's status counters can lag behind a change of its spec.
+An ordinary run must finish the rollout of every pool in its scope. A repair run may end while outdated machines remain.
 
-`is_outdated` asks a narrower question: a pool whose last new machine is still booting is unfinished, but not outdated.
+A pool is finished when there is no reason such as "2 machines of 3" or "1 not Ready (worker-a: no node yet)". The
+reasons come from the Machines, MachineSets and TalosConfigs themselves, because a pool's status counters can lag behind
+a change of its spec. `is_outdated` asks a narrower question: a pool whose last new machine is still booting is
+unfinished, but not outdated.
 """
 
-from collections.abc import Iterable, Sequence
-from datetime import datetime
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import chain
 
-from guards.core.gate.machines.order import exclude_deleting
-from guards.core.model import Machine, Pool, Snapshot
-from guards.core.poll import find_available_uids, is_available, is_past_min_ready
-from guards.core.rollout.tracking.machine_descriptions import count_and_list, describe_unavailable
-from guards.core.wording import join_truncated
+from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
+from guards.core.gate.machines.damage import machines_in_transition
+from guards.core.gate.machines.order import exclude_deleting, pools_in_order
+from guards.core.gate.plan import plan
+from guards.core.model import Machine, Pool, Ready, Snapshot
+from guards.core.poll import (
+    UPDATE_SETTLE_TIME,
+    Poll,
+    find_available_uids,
+    is_available,
+    is_past_min_ready,
+    is_settling_after_update,
+)
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.rollout.tracking.debounce import SustainedCondition
+from guards.core.wording import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
+from guards.shared.text import printable
+
+MAX_NAMED_POOLS = 5
+
+MAX_NAMED_MACHINES = 4
+"""How many machines a status message names in one list. The rest are only counted."""
+MAX_REASONS_LENGTH = 640
+"""The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
+
+
+def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
+    if poll.parameters.repair:
+        return _repairs_left(poll, scopes)
+    skipped_uids = {pool.uid for pool in poll.skipped_pools}
+    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in skipped_uids)
+    return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
+
+
+def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Describe each pool in which a removal is pending, or a machine is missing, leaving or starting."""
+    snapshot = poll.snapshot
+    changing_machines = machines_in_transition(poll)
+    queued = {pool_plan.pool.uid for pool_plan in plan(poll)}
+    reasons = []
+    pools = chain.from_iterable(snapshot.pools_in_scope(scope) for scope in scopes)
+    for pool in _sort_stuck_first(snapshot, pools):
+        machines = snapshot.machines_in_pool(pool)
+        lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
+        is_changing = any(machine in machines for machine in changing_machines)
+        if pool.uid in queued or lacks_machines or is_changing:
+            details = ", ".join(_why_unfinished(snapshot, pool))
+            # Without details, the machines look finished, but the repair does not count as over yet.
+            reasons.append(f"{pool}: {details or 'stability'}")
+    return reasons
+
+
+def truncate_pool_list(parts: list[str]) -> list[str]:
+    """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
+    if len(parts) <= MAX_NAMED_POOLS + 1:  # "1 more pools" would take the place of the entry that it hides
+        return parts
+    return [*parts[:MAX_NAMED_POOLS], f"{len(parts) - MAX_NAMED_POOLS} more pools"]
+
+
+def _finished_scopes(poll: Poll) -> Iterator[str]:
+    """Yield the scopes whose machines are all confirmed up to date and available."""
+    if not is_cluster_unreachable(poll.snapshot):
+        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
 
 
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
@@ -28,16 +90,16 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
 
     ordered_pools = order or snapshot.pools
     pools_in_scope = [pool for pool in ordered_pools if pool.scope in scopes]
-    unfinished_pools = [pool for pool in pools_in_scope if why_unfinished(snapshot, pool)]
-    for pool in sort_stuck_first(snapshot, unfinished_pools):
-        details = list(why_unfinished(snapshot, pool))
+    unfinished_pools = [pool for pool in pools_in_scope if _why_unfinished(snapshot, pool)]
+    for pool in _sort_stuck_first(snapshot, unfinished_pools):
+        details = list(_why_unfinished(snapshot, pool))
         if blocked_reason := pool_blocked_reason(snapshot, pool):
             details.append(f"blocked: {blocked_reason}")
         reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
 
 
-def why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
+def _why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
     return snapshot.memoize(_reasons_by_pool)[pool.scope, pool.name]
 
@@ -49,7 +111,7 @@ def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
 def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
     machines = snapshot.machines_in_pool(pool)
     unsettled = _unsettled_machines(snapshot, pool)
-    reasons = describe_unavailable(unsettled)
+    reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
     if within_min_ready := [machine.name for machine in unsettled if is_available(machine)]:
@@ -59,7 +121,7 @@ def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
     if outdated := outdated_machines_in(snapshot, pool):
-        reasons.append(count_and_list("outdated", [machine.name for machine in outdated]))
+        reasons.append(_count_and_list("outdated", [machine.name for machine in outdated]))
 
     if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.health_problems  # the failing health conditions that stop the control-plane provider
@@ -86,7 +148,7 @@ def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
     the delay.
     """
     machines = snapshot.machines_in_pool(pool)
-    if not pool.blocked_reason or not why_unfinished(snapshot, pool):
+    if not pool.blocked_reason or not _why_unfinished(snapshot, pool):
         return ""
     if len(machines) < pool.replicas or all(map(is_available, machines)):
         return pool.blocked_reason
@@ -96,14 +158,6 @@ def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
 def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet."""
     return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
-
-
-def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
-    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
-        return True
-    return bool(outdated_machines_in(snapshot, pool))
 
 
 def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
@@ -116,7 +170,7 @@ def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
     return ""
 
 
-def sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
+def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
     """Sort the pools that are most likely to be stuck first, because long messages are truncated.
 
     Pools with a missing or unavailable machine precede those that only await their turn. Among the former, the control
@@ -140,6 +194,87 @@ def _last_machine_change_time(snapshot: Snapshot, pool: Pool) -> datetime:
     return max(change_times, default=snapshot.server_time)
 
 
+def _describe_unavailable(machines: list[Machine]) -> list[str]:
+    """Describe those of the machines that are deleting, and then those that are not Ready."""
+    deleting = [machine for machine in machines if machine.deleting_since is not None]
+    down = [machine for machine in machines if machine.deleting_since is None and not is_available(machine)]
+    descriptions = []
+    if deleting:
+        descriptions.append(_count_and_list("deleting", _with_reasons(deleting)))
+    if down:
+        descriptions.append(_count_and_list("not Ready", _with_reasons(down)))
+    return descriptions
+
+
+def _count_and_list(state: str, machines: list[str]) -> str:
+    """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
+    return f"{len(machines)} {state} ({join_truncated(machines, MAX_NAMED_MACHINES)})"
+
+
+def _with_reasons(machines: list[Machine]) -> list[str]:
+    """Return `NAME: REASON` for each machine, or only its name if the reason is unknown."""
+    length_per_machine = MAX_REASONS_LENGTH // min(len(machines), MAX_NAMED_MACHINES)
+    descriptions = []
+    for machine in machines:
+        reason = printable(describe_machine_wait(machine), length_per_machine)
+        descriptions.append(f"{machine.name}: {reason}".removesuffix(": "))
+    return descriptions
+
+
+def describe_machine_wait(machine: Machine) -> str:
+    """Return what a deleting or unavailable machine waits for, mostly as Cluster API reports it. Empty if unknown."""
+    if machine.deleting_since is not None:
+        return machine.deletion_message
+    if machine.in_place_update_message:
+        return f"being updated in place, {machine.in_place_update_message}"
+    if machine.is_leaving_etcd:
+        return "leaving etcd"
+    if machine.has_only_legacy_conditions:
+        return "its conditions are those of an older Cluster API"
+    if machine.is_status_stale and machine.ready_status is Ready.TRUE:
+        return "its status is older than its spec"
+    if machine.ready_status is Ready.TRUE and machine.unmet_condition_messages:
+        return machine.unmet_condition_messages[0]
+
+    cause = f": {machine.not_ready_message}" if machine.not_ready_message else ""
+    if machine.awaits_bootstrap_data:
+        return f"waiting for bootstrap data{cause}"
+    if not machine.infrastructure_ready:
+        return f"waiting for infrastructure{cause}"
+    if not machine.node_name:
+        return f"no node yet: {machine.waiting_for_node_message}" if machine.waiting_for_node_message else "no node yet"
+    reason = machine.ready_reason or "no Ready condition yet"
+    return reason + cause
+
+
+ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
+"""The condition for completing the control plane or the workers: all their machines are up to date and available.
+
+It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
+"""
+
+
+def done_since(poll: Poll, scope: Scope) -> datetime | None:
+    """Return since when all machines of `scope` have been up to date and available.
+
+    None if they are not, or if that state is too recent to be confirmed.
+    """
+    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_in_scope(scope)):
+        return None
+
+    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
+    min_duration = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
+    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, min_duration)
+
+
+def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
+    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
+    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
+        return True
+    return bool(outdated_machines_in(snapshot, pool))
+
+
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
     """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
     transition_times = []
@@ -149,3 +284,19 @@ def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime |
             if machine.ready_since is not None:
                 transition_times.append(machine.ready_since)
     return max(transition_times, default=None)
+
+
+def summarize_unavailable(machines: Iterable[Machine]) -> str:
+    """Name the machines that are down, or else those that are deleting, and say what the first one waits for.
+
+    Empty if all are available.
+    """
+    unavailable = [machine for machine in machines if not is_available(machine)]
+    down = [machine for machine in unavailable if machine.deleting_since is None]
+    named = down or unavailable
+    if not named:
+        return ""
+
+    summary = f"{names_with_verb(named)} {'not Ready' if down else 'still deleting'}"
+    reason = printable(describe_machine_wait(named[0]), MAX_REASONS_LENGTH)
+    return f"{summary}; {named[0].name}: {reason}" if reason else summary

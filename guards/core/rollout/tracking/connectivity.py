@@ -2,20 +2,33 @@
 
 Cluster API learns the state of the Nodes from the workload cluster's API. That API is often briefly unreachable while a
 control-plane machine is replaced. Every Machine then stops being Ready, although nothing is wrong with it. So that a
-run does not fail for that, the budget falls back on each machine's last known state.
+run does not fail for that, the budget falls back on each machine's last known state: a machine that was available is
+assumed to be available still, and one that was down still counts as down.
+
+At each poll, `advance` records that state with the three `note_*` functions, in the order in which they appear here.
+`last_known_ready_by_uid` is lost when the pod restarts. A new pod uses `unavailable_uids` and `last_reachable_at`.
 
 Whether a rollout is complete, or a machine needs remediation, is decided from the current poll alone.
 """
 
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Machine, Ready, Snapshot
+from guards.core.observations import extend_streak
 from guards.core.poll import (
     Poll,
+    find_available_uids,
+    find_unavailable_machines,
+    is_available,
     is_available_once_ready,
+    is_ready,
+    is_recently_created,
+    is_state_unknown,
 )
-from guards.core.rollout.tracking.outage_attribution import is_explained_by_outage, was_last_seen_available
 from guards.core.run_state import RunState
+from guards.parameters import SCOPES
 
 STALE_LIMIT = timedelta(seconds=60)
 """How long a machine keeps its last known Ready value once its Ready condition is out of date.
@@ -24,6 +37,12 @@ After that, the machine counts as not Ready.
 """
 WORKLOAD_OUTAGE_LIMIT = timedelta(minutes=10)
 """The longest outage of the workload API that a run waits for."""
+
+RECOVERY_PERIOD = timedelta(seconds=60)
+"""How long the workload cluster must be reachable again before an outage counts as over.
+
+The delay is needed because Cluster API refreshes the status of its Machines one by one.
+"""
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
@@ -67,7 +86,7 @@ def _is_ready_without_observation(machine: Machine, run_state: RunState) -> bool
     pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
     """
     can_use_history = run_state.outage_since is None and run_state.last_reachable_at is not None
-    was_available = can_use_history and was_last_seen_available(machine, run_state)
+    was_available = can_use_history and _was_last_seen_available(machine, run_state)
     return machine.ready_status is Ready.TRUE or was_available
 
 
@@ -85,3 +104,152 @@ def _is_unreachable(snapshot: Snapshot) -> bool:
     with_node = [machine for machine in snapshot.machines if machine.node_name and machine.deleting_since is None]
     all_disconnected = bool(with_node) and all(machine.is_connection_down for machine in with_node)
     return all_disconnected or any(machine.has_only_legacy_conditions for machine in snapshot.machines)
+
+
+def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
+    """Return whether the machine appears not Ready only because the workload cluster is unreachable.
+
+    The only effect is that the machine does not count against the unavailability budget. The result is False once the
+    machine reports a current status, and for a machine created after the cluster was last seen reachable.
+    """
+    if run_state.outage_since is None or not is_available_once_ready(machine):
+        return False
+    if _was_handed_over(machine, run_state):
+        return True
+    if machine.has_only_legacy_conditions:
+        return True  # its state is unknown, which itself counts as an outage
+    if not machine.is_status_stale:
+        return False  # its status is current, so the outage hides nothing
+    if machine.node_name and _was_last_seen_available(machine, run_state):
+        return True
+    return _was_starting_before_outage(machine, run_state)
+
+
+def _was_last_seen_available(machine: Machine, run_state: RunState) -> bool:
+    """Return whether the machine was available when this run last saw its status, in this pod or an earlier one.
+
+    If the run started during an outage, the machine is assumed to have been available, and the run waits for
+    connectivity.
+    """
+    if machine.uid in run_state.last_known_ready_by_uid:
+        return run_state.last_known_ready_by_uid[machine.uid]
+    if run_state.last_reachable_at is None:
+        # A run that has lost an earlier pod's state cannot assume that the machine was available.
+        return not run_state.has_lost_state
+    return machine.created_at <= run_state.last_reachable_at and machine.uid not in run_state.unavailable_uids
+
+
+def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
+    """Return whether this new control-plane machine was starting when the outage began, and has no newer status.
+
+    A provider may delete the next old machine just before the new one is reported Ready (see `handover`). If that
+    deletion interrupts the workload API, Cluster API cannot update the new machine's status until the outage ends.
+    """
+    if run_state.handover is None or run_state.handover.starting_uid != machine.uid:
+        return False
+    if run_state.handover.is_inferred:  # the outage hid the handover, so the run has only assumed it
+        return is_state_unknown(machine) or machine.uid not in run_state.ever_ready_uids
+
+    reported_at = machine.ready_since
+    reachable_at = run_state.last_reachable_at
+    status_predates_outage = reported_at is not None and reachable_at is not None and reported_at <= reachable_at
+    return is_state_unknown(machine) or status_predates_outage
+
+
+def _was_starting_before_outage(machine: Machine, run_state: RunState) -> bool:
+    """Return whether the workload API has just recovered from an outage that began while this machine was starting.
+
+    The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
+    another. Its milestone is the furthest stage of its life that the run has seen.
+    """
+    milestone = run_state.milestones.get(machine.uid)
+    is_starting = not machine.outdated_reasons and milestone is not None and not milestone.was_ready
+    existed_before = run_state.last_reachable_at is not None and machine.created_at <= run_state.last_reachable_at
+    is_reachable_again = run_state.reachable_streak is not None
+    return is_reachable_again and existed_before and is_starting
+
+
+def note_stale_machines(poll: Poll) -> RunState:
+    """Record since when each machine's status has been stale."""
+    stale_since = {}
+    for machine in find_unavailable_machines(poll.snapshot):
+        if machine.is_status_stale:
+            stale_since[machine.uid] = poll.run_state.stale_since.get(machine.uid, poll.now)
+    return replace(poll.run_state, stale_since=stale_since)
+
+
+def note_outage(poll: Poll) -> RunState:
+    """Return the run state, updated with the start or end of a workload cluster outage.
+
+    An outage ends only once the cluster has been reachable without interruption for a minute (`RECOVERY_PERIOD`).
+    """
+    run_state = poll.run_state
+    now = poll.now
+    if is_cluster_unreachable(poll.snapshot):
+        return replace(run_state, outage_since=run_state.outage_since or now, reachable_streak=None)
+    if run_state.outage_since is None:
+        return run_state
+
+    reachable_polls = extend_streak(run_state.reachable_streak, now)
+    if now - reachable_polls.since >= RECOVERY_PERIOD:
+        return replace(run_state, outage_since=None, reachable_streak=reachable_polls)
+    return replace(run_state, reachable_streak=reachable_polls)
+
+
+def note_last_known_state(poll: Poll) -> RunState:
+    """Return the run state, updated with each machine's last known readiness and availability.
+
+    Call this after `note_outage`, which records whether the workload cluster is reachable.
+    """
+    run_state = poll.run_state
+    not_available = find_unavailable_machines(poll.snapshot)
+    scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_in_scope(scope)]
+    watched_machines = [machine for machine in not_available if machine.scope in scopes]
+
+    readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
+    readiness.update(_last_known_readiness(not_available, poll))
+    down_uids = {machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)}
+
+    if run_state.outage_since is None:
+        run_state = replace(run_state, last_reachable_at=poll.snapshot.server_time)
+    return replace(run_state, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids))
+
+
+def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
+    """Yield each machine's UID and last known Ready value.
+
+    If a machine's status stays out of date while the workload cluster is reachable, the value becomes False. A later
+    outage of the cluster does not reset it.
+    """
+    run_state = poll.run_state
+    for machine in machines:
+        if not is_state_unknown(machine):
+            yield machine.uid, is_ready(machine)
+        elif run_state.outage_since is None:
+            yield machine.uid, counts_as_ready(machine, poll)
+        elif machine.uid in run_state.last_known_ready_by_uid:
+            yield machine.uid, run_state.last_known_ready_by_uid[machine.uid]
+        elif _may_have_come_up_between_pods(machine, poll):
+            yield machine.uid, True
+
+
+def _may_have_come_up_between_pods(machine: Machine, poll: Poll) -> bool:
+    """Return whether a new machine that has a Node may have become Ready while no pod of the run was watching.
+
+    This can be true only at the first poll after a step's pod starts.
+    """
+    run_state = poll.run_state
+    milestone = poll.run_state.milestones.get(machine.uid)
+    was_ready = milestone is not None and milestone.was_ready
+    starting = bool(machine.node_name) and is_recently_created(machine, poll) and not was_ready
+    is_first_poll = run_state.last_polled_at is None
+    return starting and is_first_poll and not run_state.has_lost_state
+
+
+def _is_or_was_available(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is available, or was last known to be if its state is hidden."""
+    if not is_state_unknown(machine):
+        return is_available(machine)
+    if poll.run_state.outage_since is None:
+        return counts_as_available(machine, poll)
+    return _was_last_seen_available(machine, poll.run_state)

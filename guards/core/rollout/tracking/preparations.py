@@ -2,20 +2,44 @@
 
 The hooks' effect can wear off, as an alert silence does. If the machine is held for too long after them, its
 preparation becomes stale, and the gate requires the hooks again. Each call belongs to a numbered round.
+
+Time is *excused*, and not counted, while the hooks run, while the machine is free to leave, and while a check that the
+hooks have disturbed passes its `stableFor` period again. If that period counted, it could make the hooks run again, and
+they would disturb the check again.
+
+At each poll, `_update_hold` sets the moment from which time counts. At the next, `note_preparation_delays` adds the
+time since then. A machine that is excused at 10:00 gains nothing at 10:01, but three minutes if the next poll is 10:05.
+
+The run also remembers which hooks may have caused a wait, so that messages can name them. If a hook stops a storage
+daemon, and the check `ceph` fails soon afterwards, it records `{"check ceph": "beforeMachine (stop-osd)"}` until that
+check passes.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
 
+from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
 from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import find_baseline
+from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.hooks import blame_key, find_hook_run, find_open_round
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.hold_time import (
-    update_hold,
-)
-from guards.core.rollout.tracking.suspected_hooks import find_suspected_hooks
-from guards.core.rounds import Preparation, Round
+from guards.core.rounds import SIDE_EFFECT_PERIOD, Preparation, Round
+from guards.core.run_state import RunState
+from guards.core.verdict import Wait
 from guards.shared.hooks import hook_names_in_call
 from guards.shared.stages import Stage
+
+EXCUSED_PERIOD = timedelta(minutes=2)
+"""How much time is excused after a poll that finds a prepared machine not held.
+
+If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
+"""
+
+CHECK_KEY_PREFIX = "check "
+"""The prefix of a health check's key in `RunState.suspected_hooks_by_wait`."""
 
 
 def with_preparations(poll: Poll) -> Poll:
@@ -25,9 +49,9 @@ def with_preparations(poll: Poll) -> Poll:
     preparations = {}
     for machine_name, preparation in latest.items():
         if not _has_departed(poll, machine_name, preparation):
-            preparations[machine_name] = update_hold(poll, machine_name, preparation)
+            preparations[machine_name] = _update_hold(poll, machine_name, preparation)
 
-    suspected_hooks = find_suspected_hooks(poll, preparations)
+    suspected_hooks = _find_suspected_hooks(poll, preparations)
     return poll.with_run_state(preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
 
 
@@ -76,3 +100,142 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
         if record.removal_started_at and record.removal_started_at >= began_at:
             return True
     return all(machine.name != machine_name for machine in poll.snapshot.machines)
+
+
+def _update_hold(poll: Poll, machine_name: str, previous: Preparation) -> Preparation:
+    """Record whether the hooks have ended, whether the coming time is excused, and whether a person must decide."""
+    now = poll.snapshot.server_time
+    obstacles = _find_obstacles(poll, machine_name)
+    is_running = _are_before_hooks_running(poll, machine_name)
+    ended_at = None if is_running else (previous.ended_at or now)
+    preparation = _with_checks_stable_at(poll, replace(previous, ended_at=ended_at), obstacles)
+
+    # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
+    is_unhindered = (
+        is_running or _awaits_only_stable_checks(poll, preparation, obstacles) or is_removable_now(poll, machine_name)
+    )
+    is_excused = is_unhindered and not poll.run_state.workflow.is_suspended
+    awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
+    return replace(
+        preparation,
+        hold_measured_since=now + EXCUSED_PERIOD if is_excused else now,
+        needs_operator=preparation.is_exhausted and awaits_only_hooks,
+    )
+
+
+def note_preparation_delays(poll: Poll) -> RunState:
+    """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
+    now = poll.snapshot.server_time
+    permits = outstanding_permits(poll.snapshot)
+    excused_until = [permit.granted_at + EXCUSED_PERIOD for permit in permits if permit.granted_at]
+    preparations = dict(poll.run_state.preparations)
+    for machine_name, preparation in poll.run_state.preparations.items():
+        start = max([preparation.hold_measured_since, *excused_until])
+        if now > start:
+            held_duration = preparation.held_duration + (now - start)
+            preparations[machine_name] = replace(preparation, held_duration=held_duration, hold_measured_since=now)
+
+    return replace(poll.run_state, preparations=preparations, suspected_hooks_by_wait=_remaining_suspects(poll))
+
+
+def preparation_poll_interval(poll: Poll) -> timedelta:
+    """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
+    for preparation in poll.run_state.preparations.values():
+        if preparation.needs_operator or not preparation.is_stale:
+            return EXCUSED_PERIOD / 2
+    return timedelta.max
+
+
+def _are_before_hooks_running(poll: Poll, machine_name: str) -> bool:
+    """Return whether the machine's round has called before hooks whose end has not been reported yet."""
+    round_ = find_open_round(poll, machine_name)
+    if round_ is None or round_.stage is not Stage.PREPARE:
+        return False
+    return any(find_hook_run(poll, machine_name, phase) is None for phase in round_.hook_calls)
+
+
+def _with_checks_stable_at(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> Preparation:
+    """Record when the checks should be stable again, if the hooks have disturbed them.
+
+    For example, a hook makes a check fail briefly, which restarts its `stableFor` period. That one period is excused.
+    If the check fails again long after the hooks, the recorded end does not move.
+    """
+    now = poll.snapshot.server_time
+    hooks_are_recent = preparation.ended_at is None or now <= preparation.ended_at + SIDE_EFFECT_PERIOD
+    if hooks_are_recent and any(_may_be_caused_by_hooks(wait) or _is_stable_for_wait(wait) for wait in obstacles):
+        preparation = replace(preparation, may_have_caused_hold=True, checks_stable_at=None)
+
+    # While the check still fails, nobody knows when its period will end. So the end is recorded only once no obstacle
+    # is left that a hook could have caused.
+    needs_estimate = preparation.may_have_caused_hold and preparation.checks_stable_at is None
+    if needs_estimate and not any(map(_may_be_caused_by_hooks, obstacles)):
+        ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
+        return replace(preparation, checks_stable_at=max(ends, default=None))
+    return preparation
+
+
+def _awaits_only_stable_checks(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> bool:
+    """Return whether the machine waits only for the `stableFor` period that its hooks have restarted."""
+    stable_at = preparation.checks_stable_at
+    is_within_stable_for = stable_at is not None and poll.snapshot.server_time < stable_at
+    return is_within_stable_for and all(_is_stable_for_wait(wait) for wait in obstacles)
+
+
+def _may_be_caused_by_hooks(obstacle: Wait) -> bool:
+    return bool(blame_key(obstacle))
+
+
+def _is_stable_for_wait(wait: Wait) -> bool:
+    """Return whether the wait is for a passing check to complete its `stableFor` period."""
+    return wait.rule == "check" and not is_failing_check(wait)
+
+
+def _find_suspected_hooks(poll: Poll, preparations: dict[str, Preparation]) -> dict[str, str]:
+    """Return the hooks that are suspected of causing each obstacle, such as a failing check, by its `blame_key`.
+
+    The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
+    """
+    previous_suspects = poll.run_state.suspected_hooks_by_wait
+    suspects = {key: hooks for key, hooks in previous_suspects.items() if key.startswith(CHECK_KEY_PREFIX)}
+
+    for machine_name, preparation in preparations.items():
+        recent_hooks = preparation.hooks_description if preparation.is_recent(poll.snapshot.server_time) else ""
+        for obstacle in _find_obstacles(poll, machine_name):
+            key = blame_key(obstacle)
+            hooks = previous_suspects.get(key, recent_hooks)
+            if key and hooks:
+                suspects[key] = hooks
+    return suspects
+
+
+def _remaining_suspects(poll: Poll) -> dict[str, str]:
+    """Return the suspected hooks, except those whose check passes again. Checks that share a name must all pass."""
+    readings = poll.snapshot.check_readings
+    failing_names = {check.name for check, reading in readings.items() if reading.passing_since is None}
+    passing_keys = {CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
+    return {key: hooks for key, hooks in poll.run_state.suspected_hooks_by_wait.items() if key not in passing_keys}
+
+
+def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
+    """Return what keeps the machine from its permit. A hold is returned as a `Wait` too."""
+    for turn in plan(poll):
+        for removal in turn.removals:
+            if removal in turn.allowed_removals:
+                continue
+            if not any(machine.name == machine_name for machine in removal.machines):
+                continue
+
+            if waits := [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]:
+                return waits
+            if turn.blocking_finding and turn.blocking_finding.rule:
+                return [Wait(turn.blocking_finding.rule, turn.blocking_finding.text)]
+            return []
+    return []
+
+
+def is_removable_now(poll: Poll, machine: str) -> bool:
+    """Return whether a controller can remove the machine now, with or without a permit."""
+    for pool in poll.snapshot.pools:
+        if any(removable.name == machine for removable in machines_pending_removal(poll, pool)):
+            return True
+    return False

@@ -4,7 +4,7 @@ machine is removed.
 
 import pytest
 
-from guards.core.rollout.agenda import with_rounds
+from guards.core.rollout.rounds import with_rounds
 from guards.parameters import Scope
 from guards.shared.stages import Stage
 from tests.support.gate.polls import make_poll, sets

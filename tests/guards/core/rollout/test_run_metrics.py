@@ -8,7 +8,7 @@ import pytest
 from guards.core.lease_state import ReplacementDurations
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.tracking.timings import measure_pace, updated_paces
+from guards.core.rollout.tracking.replacements import measure_pace, updated_paces
 from guards.core.run_state import RunState
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
 

@@ -11,8 +11,8 @@ from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import check_step_start, preflight
-from guards.core.rollout.rules.preflight_waits import wait_before_refusing
-from guards.core.rollout.tracking.pinning import create_pinned_pool
+from guards.core.rollout.preflight_waits import wait_before_refusing
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit

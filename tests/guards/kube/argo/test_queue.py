@@ -10,7 +10,7 @@ from guards.flags import read_parameters
 from guards.kube.argo.queue import find_queue_periods, in_queue_since
 from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.workflow import derive_run_result
-from guards.runner.run_result import read_run_result
+from guards.runner.follower import read_run_result
 from tests.support.status.queue import queued
 from tests.support.status.world import node
 

@@ -6,8 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.core.rollout.tracking.machine_descriptions import describe_machine_wait
+from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
 from guards.kube.capi.assemble import assemble_snapshot
 from guards.kube.capi.condition_messages import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine

@@ -10,8 +10,7 @@ from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.parameters import Notify
-from guards.runner.final_notification import send_final_notification
-from guards.runner.notifier import Receiver
+from guards.runner.notifier import Receiver, send_final_notification
 from tests.guards.runner.notify.inbox import Inbox
 from tests.guards.runner.notify.inbox import receiver as receiver_with
 from tests.support.core.builders import NOON, after
@@ -25,7 +24,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
-    monkeypatch.setattr("guards.runner.secret_url.Transport", transport)
+    monkeypatch.setattr("guards.runner.notifier.Transport", transport)
     monkeypatch.setattr("guards.runner.notifier.SEND_TIMEOUT_SECONDS", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
     assert Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(result_message(ASKED, END, NOON)) == "webhook answered 300"

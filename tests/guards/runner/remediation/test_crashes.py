@@ -24,10 +24,6 @@ ACTING = frozenset(
     Path(guards.__file__).parent / name
     for name in (
         "runner/remediator.py",
-        "runner/remediation_evidence.py",
-        "runner/remediation_executor.py",
-        "runner/absences.py",
-        "runner/run_outcome.py",
         "runner/session.py",
         "kube/lease/bodies.py",
         "kube/lease/lock.py",

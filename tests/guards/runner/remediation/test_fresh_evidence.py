@@ -10,7 +10,7 @@ import pytest
 from guards.core.evidence import TalosAnswers
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.runner.remediation_evidence import EvidenceReader
+from guards.runner.remediator import EvidenceReader
 from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.guards.runner.remediation.test_crashes import bench_of

@@ -22,8 +22,7 @@ from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import Conflict, Forbidden, KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.runner.run_outcome import release_lease
-from guards.runner.session import LeaseSession
+from guards.runner.session import LeaseSession, release_lease
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from tests.support.core.builders import down, machine, old, pool, snapshot

@@ -158,7 +158,7 @@ def test_planned_reboot_is_cancelled_and_the_run_aborts_if_the_final_safety_chec
     def violated(*_: object) -> None:
         raise InvariantViolated("reboot would violate etcd-quorum")
 
-    monkeypatch.setattr("guards.runner.remediation_executor.assert_action_is_safe", violated)
+    monkeypatch.setattr("guards.runner.remediator.assert_action_is_safe", violated)
     bench = bench_of("workers", heals=True)
     with pytest.raises(InvariantViolated):
         bench.run()

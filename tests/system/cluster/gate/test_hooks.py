@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from ci.cluster import network
-from guards.runner.run_result import read_run_result
+from guards.runner.follower import read_run_result
 from guards.shared.hooks import HOOK_INPUTS
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused

@@ -18,7 +18,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, co
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Departure, Replacement
-from guards.core.rollout.tracking.pinning import create_pinned_pool
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.verdict import Wait
 from tests.support.core.builders import NOON, after, deleting, machine, starting
 from tests.support.gate.builders import (

@@ -15,7 +15,7 @@ from guards.core.gate.replacements.hooks import (
     pending_hook_waits,
 )
 from guards.core.replacements import Departure
-from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hook_stage
+from guards.core.rollout.tracking.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
 from guards.shared.stages import Stage

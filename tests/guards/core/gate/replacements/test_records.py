@@ -19,7 +19,7 @@ from guards.core.gate.replacements.records import (
 from guards.core.gate.replacements.soak import replacement_soak_waits
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Departure, Replacement
-from guards.core.rollout.tracking.restarted_timers import is_replacement_overdue
+from guards.core.rollout.tracking.attention import is_replacement_overdue
 from guards.core.verdict import Wait
 from tests.support.core.builders import WORKERS, after, deleting, machine, pool, starting
 from tests.support.gate import polls

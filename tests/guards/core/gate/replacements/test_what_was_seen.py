@@ -8,7 +8,7 @@ from guards.core.gate.replacements.hooks import are_after_hooks_due
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Ready
 from guards.core.replacements import Departure
-from guards.core.rollout.agenda import with_rounds
+from guards.core.rollout.rounds import with_rounds
 from guards.parameters import Scope
 from guards.shared.stages import Stage
 from guards.simulator.timing import METAL

@@ -29,9 +29,9 @@ from guards.core.gate.replacements.records import (
 )
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
-from guards.core.rollout.messages.alarms import wait_step_alarms
-from guards.core.rollout.rules.wait_clock import with_waits
-from guards.core.rollout.wait_timers import with_wait_state
+from guards.core.rollout.messages.active_run import wait_step_alarms
+from guards.core.rollout.rules.waiting import with_waits
+from guards.core.rollout.standby import with_wait_state
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
