@@ -9,7 +9,7 @@ from guards.core.wording import join_truncated
 from guards.flags import read_parameters
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope
-from guards.probes.hosts import INVENTORY_READERS
+from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from workflows.site import Cluster, Site
 from workflows.site.storage_levels import cluster_storage_entries

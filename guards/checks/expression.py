@@ -1,16 +1,21 @@
 """CEL expressions over one Kubernetes object. The library takes 10 MiB, so it is imported on first use.
 
 CEL returns only true or false. To tell the operator why a check fails, this module also searches the expression's text
-for the fields that it reads, and reports their values, as in `status.phase="Degraded"`.
+for the fields that it reads, and reports their values, as in `status.phase="Degraded"`. A list or a map has no single
+value that explains a failure, so the entries that are likely to are picked out. They have three shapes:
+
+    status.ceph.details=[MON_DOWN,OSD_DOWN]       a map of codes that each have a message
+    status.instancesStatus.failed=[db-2]          a list of names within a map
+    status.conditions[Ready]=False(DiskFull)      a condition that the expression names, and that is not True
 """
 
 import json
 import re
+from collections.abc import Collection, Iterator
 from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
-from guards.checks.reasons import extract_reasons
 from guards.kube.ports import Object
 from guards.shared.text import printable
 
@@ -23,6 +28,9 @@ _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
 """The prefix of the library's error messages, such as `INVALID_ARGUMENT: ERROR: <input>:`."""
 _BARE_FIELD = re.compile(r"undeclared reference to '\.?((?:status|spec|metadata)\b[\w.]*)'")
 """The compiler's error for a common mistake: `status.phase` in place of `object.status.phase`."""
+
+_MAX_DEPTH = 3
+"""How many levels below a field to search for conditions. This reaches `status.diskStatus.DISK.conditions`."""
 
 
 class CelMissing(Exception):
@@ -86,7 +94,7 @@ class Expression:
             # If an expression reads both `object.status` and `object.status.phase`, only the phase is reported.
             is_parent = any(other.startswith(f"{path}.") for other in self._field_paths)
             if not is_parent:
-                parts += extract_reasons(path, _value_at(manifest, path), self._literals)
+                parts += _extract_reasons(path, _value_at(manifest, path), self._literals)
         parts.append(self.format_values(manifest))
         return " ".join(part for part in parts if part)
 
@@ -128,3 +136,36 @@ def _value_at(value: Any, path: str) -> Any:
 def _error_message(error: object) -> str:
     first_line = str(error).partition("\n")[0]
     return printable(_STATUS_CODE.sub("", first_line), _MAX_ERROR_CHARS)
+
+
+def _extract_reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
+    """Yield the reasons in `value`, which is the content of the field at `path`.
+
+    `literals` are the string literals of the expression. Only conditions of these types are reported.
+    """
+    if isinstance(value, dict) and value:
+        if all(isinstance(entry, dict) and "message" in entry for entry in value.values()):
+            yield f"{path}={_format_list(sorted(value))}"
+        for key, entry in value.items():
+            is_list_of_names = isinstance(entry, list) and all(isinstance(name, str) for name in entry)
+            if entry and is_list_of_names:
+                yield f"{path}.{printable(key, 60)}={_format_list(entry)}"
+    yield from _unmet_conditions(path, value, literals, _MAX_DEPTH)
+
+
+def _unmet_conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
+    """Yield the conditions within `value` whose type is in `literals`, and whose status is not True."""
+    if isinstance(value, dict) and depth:
+        for key, entry in value.items():
+            yield from _unmet_conditions(f"{path}.{key}", entry, literals, depth - 1)
+    elif isinstance(value, list):
+        for condition in value:
+            if not isinstance(condition, dict) or str(condition.get("type")) not in literals:
+                continue
+            if condition.get("status", "True") != "True":
+                reason = f"({condition['reason']})" if condition.get("reason") else ""
+                yield printable(f"{path}[{condition['type']}]={condition['status']}{reason}", 160)
+
+
+def _format_list(names: list[str]) -> str:
+    return printable(f"[{','.join(names)}]", 200)

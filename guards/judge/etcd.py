@@ -15,8 +15,7 @@ from guards.core.gate.machines.versions import default_etcd_version
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.releases import format_minor_version
-from guards.judge.talos_components import ETCD, INSTALLER
-from guards.judge.talos_images import image_tag, images_by_component
+from guards.judge.talos_images import ETCD, INSTALLER, image_tag, images_by_component
 from guards.judge.talos_version_sources import find_declared_talos, find_running_talos
 from guards.talos.versions import MinorVersion, parse_minor_version
 

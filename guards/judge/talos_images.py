@@ -1,33 +1,33 @@
 """Find the container images in a Talos configuration, and the registries from which a new machine pulls them.
 
 Talos runs the installer, the kubelet, etcd and the control plane from container images. A patch can name each image,
-as in `machine.kubelet.image`. Otherwise, a Kubernetes component gets a default image that is tagged with the pool's
-version. Registry mirrors in the same configuration change where the machine looks for them.
+as in `machine.kubelet.image`, or from Talos 1.14 on in a document such as `KubeletConfig`. Otherwise, a Kubernetes
+component gets a default image that is tagged with the pool's version. Registry mirrors change where the machine looks
+for them. Mirrors and private registries are either under `machine.registries`, or in one document per registry.
 
 If the effect of a patch cannot be predicted, neither can the images. `require_images` then raises an error, while
 `images_by_component` and the functions that select from it return nothing.
 """
 
 import re
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
-from guards.core.preconditions.images import Image, image_from_reference
+from guards.core.preconditions.images import Image, Mirror, MirrorEndpoint, image_from_reference
 from guards.judge.required_image import RequiredImage, is_literal_image
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.generation import is_generated
-from guards.judge.talos.merging import MAIN_DOCUMENT
-from guards.judge.talos.rendering import RenderedConfig, render_config
-from guards.judge.talos_components import (
-    COMPONENTS,
-    ETCD,
-    INSTALLER,
-    Component,
-    component_settings,
-    image_node,
-    runs_on,
-)
-from guards.judge.talos_registries import find_mirrors, find_private_registries, get_nested
+from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
+from guards.judge.talos.rendering import RenderedConfig, is_generated, render_config
+from guards.shared.located import YamlNode
 
 _FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
+
+INSTALLER = "installer"
+ETCD = "etcd"
+_KUBERNETES_REGISTRY = "registry.k8s.io"
+
+Documents = dict[tuple[str, str], Any]
+"""Talos config documents by (kind, name). Both are empty for the main machine config."""
 
 
 def require_images(successor: Successor) -> dict[str, RequiredImage]:
@@ -80,10 +80,24 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
 
     finder = _ImageFinder(successor, config, rendering)
     images = {}
-    for component in COMPONENTS:
+    for component in _COMPONENTS:
         if image := finder.find(component):
             images[component.name] = image
     return images
+
+
+class Component(NamedTuple):
+    """A program that Talos runs from a container image, and where the configuration names that image."""
+
+    name: str
+    section: tuple[str, str]
+    """The parent of its `image` in the main document."""
+    kind: str = ""
+    """The document that replaces that section from Talos 1.14 on, if there is one."""
+    registry: str = ""
+    """The registry of its default image, if that is named after the Kubernetes version."""
+    path_in_kind: tuple[str, ...] = ()
+    """The parent of its `image` in the document `kind`."""
 
 
 class _ImageFinder:
@@ -138,3 +152,83 @@ class _ImageFinder:
             is_explicit=False,
             is_certain=not self.has_image_cache,  # with a cache, the machine may never pull it
         )
+
+
+_COMPONENTS = (
+    Component(INSTALLER, ("machine", "install"), "UnattendedInstallConfig", path_in_kind=("installer",)),
+    Component("kubelet", ("machine", "kubelet"), kind="KubeletConfig", registry="ghcr.io/siderolabs"),
+    Component("kube-apiserver", ("cluster", "apiServer"), kind="KubeAPIServerConfig", registry=_KUBERNETES_REGISTRY),
+    Component(
+        "kube-controller-manager",
+        ("cluster", "controllerManager"),
+        kind="KubeControllerManagerConfig",
+        registry=_KUBERNETES_REGISTRY,
+    ),
+    Component("kube-scheduler", ("cluster", "scheduler"), kind="KubeSchedulerConfig", registry=_KUBERNETES_REGISTRY),
+    Component("kube-proxy", ("cluster", "proxy"), kind="KubeProxyConfig", registry=_KUBERNETES_REGISTRY),
+    Component(ETCD, ("cluster", "etcd")),
+)
+
+
+def component_settings(documents: Documents, component: Component) -> dict[str, Any]:
+    """Return a component's settings. Its own document overrides its section of the main document."""
+    in_main: dict[str, Any] = get_nested(documents.get(MAIN_DOCUMENT), *component.section) or {}
+    in_document: dict[str, Any] = {}
+    if component.kind:
+        in_document = get_nested(documents.get((component.kind, UNNAMED)), *component.path_in_kind) or {}
+    return in_main | in_document
+
+
+def runs_on(successor: Successor, component: Component, settings: dict[str, Any]) -> bool:
+    """Return whether the machine runs the component. Those under `cluster` are configured by the control plane."""
+    if settings.get("disabled") is True or settings.get("enabled") is False:
+        return False
+    top_level_key, _ = component.section
+    return successor.is_control_plane or top_level_key != "cluster"
+
+
+def image_node(rendering: RenderedConfig, component: Component) -> YamlNode:
+    """Return the YAML value that sets the component's image, for its file and line."""
+    if component.kind:
+        document = rendering.documents.get((component.kind, UNNAMED))
+        if document and (image := document.at(*component.path_in_kind, "image")):
+            return image
+    node, _ = rendering.main_document.find_nearest(*component.section, "image")
+    return node
+
+
+def find_mirrors(documents: Documents) -> Iterator[tuple[str, Mirror]]:
+    """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
+    in_main = get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "mirrors") or {}
+    for registry, mirror in in_main.items():
+        if mirror:
+            overrides_path = bool(mirror.get("overridePath"))
+            urls = mirror.get("endpoints") or ()
+            endpoints = tuple(MirrorEndpoint(url, overrides_path) for url in urls)
+            yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
+
+    for (kind, registry), mirror in documents.items():
+        if mirror and kind == "RegistryMirrorConfig":
+            entries = mirror.get("endpoints") or ()  # here each endpoint has its own overridePath
+            endpoints = tuple(MirrorEndpoint(entry["url"], bool(entry.get("overridePath"))) for entry in entries)
+            yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
+
+
+def find_private_registries(documents: Documents) -> Iterator[str]:
+    """Yield the registries for which the machine has credentials or TLS settings."""
+    in_main = get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "config") or {}
+    for registry, settings in in_main.items():
+        if settings:
+            yield registry
+    for (kind, registry), settings in documents.items():
+        if settings and kind in ("RegistryAuthConfig", "RegistryTLSConfig"):
+            yield registry
+
+
+def get_nested(value: Any, *keys: str) -> Any:
+    """Return the value under these keys of nested dictionaries, or None if one is missing."""
+    for key in keys:
+        if not value:
+            return None
+        value = value.get(key)
+    return value

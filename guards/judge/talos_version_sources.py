@@ -18,11 +18,11 @@ import re
 from dataclasses import dataclass
 
 from guards.core.preconditions.images import redact_url
-from guards.judge.image_names import find_image_versions
+from guards.judge.os_images import find_image_versions
 from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.generation import is_generated
 from guards.judge.talos.releases import format_minor_version
+from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal_mode
 from guards.judge.talos_images import find_installer_image, image_tag
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES

@@ -11,8 +11,14 @@ from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.probes.circumstances import read_removal_circumstances
 from guards.probes.context import ProbeContext
-from guards.probes.node_holds import HoldsByNode, find_machine_object, group_by_node, hold_outcomes
-from guards.probes.volume_reporting import failed_read_outcome, is_first_rolling_pool
+from guards.probes.node_holds import (
+    HoldsByNode,
+    failed_read_outcome,
+    find_machine_object,
+    group_by_node,
+    hold_outcomes,
+    is_first_rolling_pool,
+)
 from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
 from guards.shared.remedies import Remedy, safe_remedy
 from guards.shared.storage import parse_storage

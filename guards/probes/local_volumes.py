@@ -16,8 +16,14 @@ from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.probes.context import ProbeContext
 from guards.probes.last_copies import read_storage_reports
-from guards.probes.node_holds import HoldsByNode, group_by_node, hold_outcomes
-from guards.probes.volume_reporting import failed_read_outcome, is_first_rolling_pool, rolling_pools
+from guards.probes.node_holds import (
+    HoldsByNode,
+    failed_read_outcome,
+    group_by_node,
+    hold_outcomes,
+    is_first_rolling_pool,
+    rolling_pools,
+)
 from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
 from guards.shared.preconditions import is_waived
 from guards.shared.rules import RuleId

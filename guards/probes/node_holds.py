@@ -1,10 +1,12 @@
-"""Turn the storage-related reasons to keep a Node (`NodeHold`) into failed preconditions of that Node's machine.
+"""Turn what the probes `local_volumes` and `last_copies` learn about the whole cluster into the outcomes of one pool.
 
-A hold says, for example, that the Node has the last copy of a volume.
+A `NodeHold` says, for example, that a Node has the last copy of a volume. It becomes a failed precondition of that
+Node's machine.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from guards.core.gate.conditions.preconditions import pools_to_replace
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
@@ -14,11 +16,16 @@ from guards.kube.fields import get_annotation
 from guards.kube.ports import Object
 from guards.probes.circumstances import deletes_nodes_at_once
 from guards.probes.context import ProbeContext
+from guards.probes.workload_reads import FailedRead, failed_read_remedies
 from guards.shared.naming import CLUSTER_LABEL, SKIP_DRAIN
 from guards.shared.remedies import in_workload_cluster
+from guards.shared.rules import RuleId
+from guards.shared.text import printable
 from guards.storage.copies import NodeHold
 
 HoldsByNode = Mapping[str, list[NodeHold]]
+
+_MAX_CAUSE_LENGTH = 400
 
 
 def group_by_node(node_holds: Iterable[NodeHold]) -> HoldsByNode:
@@ -74,3 +81,28 @@ def drains_without_timeout(context: ProbeContext, machine: Machine) -> bool:
 def find_machine_object(context: ProbeContext, machine: Machine) -> Object | None:
     selector = f"{CLUSTER_LABEL}={context.snapshot.cluster.name}"
     return context.list_by_name(MACHINE, context.namespace, selector).get(machine.name)
+
+
+def failed_read_outcome(context: ProbeContext, pool: Pool, rule: RuleId, failure: FailedRead) -> PreconditionOutcome:
+    text = f"the volumes cannot be read: {printable(failure.cause, _MAX_CAUSE_LENGTH)}"
+    remedies = failed_read_remedies(context, failure)
+    return PreconditionOutcome(
+        rule=rule,
+        status=Status.UNKNOWN,
+        pool_reference=pool.reference,
+        object_name=pool.name,
+        message=text,
+        remedies=remedies,
+        lacks_kubeconfig=failure.lacks_kubeconfig,
+    )
+
+
+def is_first_rolling_pool(context: ProbeContext, pool: Pool) -> bool:
+    """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
+    rolling = context.read_once(rolling_pools)
+    return not rolling or rolling[0] == pool
+
+
+def rolling_pools(context: ProbeContext) -> list[Pool]:
+    pools = pools_to_replace(context.snapshot)
+    return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]

@@ -9,17 +9,26 @@ from typing import NamedTuple
 
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.kube.access import BOOTSTRAP_GROUP
+from guards.kube.access import BOOTSTRAP_GROUP, SECRET, pluralize_kind
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.templates import parse_machine_template
-from guards.kube.fields import get_dict, get_str
+from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
+from guards.kube.fields import get_dict, get_list, get_str, is_deleting
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
-from guards.probes.secret_references import ANY_KEY, SecretKey, check_secret, secrets_in
-from guards.probes.template_references import read_template_spec
+from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.text import printable
 from guards.shared.values import Reference
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
+
+_MAX_SUBJECT_CHARS = 400
+_MAX_MESSAGE_CHARS = 600
+
+_MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
+_ANY_KEY = ""
+"""Stands for the key of a Secret that only has to exist."""
 
 
 class _Metal3Reference(NamedTuple):
@@ -35,23 +44,23 @@ def check_references(context: ProbeContext, pool: Pool) -> Iterator[Precondition
     templates, secrets = _direct_references(context, pool)
     while templates:  # a queue, because a Metal3MachineTemplate can refer to a further template
         template_ref = templates.pop(0)
-        spec = read_template_spec(context, pool, template_ref)
+        spec = _read_template_spec(context, pool, template_ref)
         if isinstance(spec, PreconditionOutcome):
             yield spec
             continue
 
         if template_ref.group == BOOTSTRAP_GROUP:
-            secrets += secrets_in(spec)
+            secrets += _secrets_in(spec)
         for field, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
                 yield _in_other_namespace(pool, template_ref, field, name)
             elif field == "dataTemplate":
                 templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
-                secrets.append(SecretKey(name, ANY_KEY))
+                secrets.append(_SecretKey(name, _ANY_KEY))
 
     for name, key in dict.fromkeys(secrets):
-        yield from check_secret(context, pool, name, key)
+        yield from _check_secret(context, pool, name, key)
 
 
 def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: str) -> PreconditionOutcome:
@@ -61,18 +70,25 @@ def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: s
     )
 
 
-def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[SecretKey]]:
+class _SecretKey(NamedTuple):
+    """A Secret that a new machine needs, and the key that it must have."""
+
+    name: str
+    key: str
+
+
+def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[_SecretKey]]:
     """Return the templates that the pool itself refers to, and the name and key of each such Secret."""
     infrastructure = context.infrastructure_ref_of(pool)
     if pool.scope is Scope.CONTROL_PLANE:
         config = get_dict(context.pool_object(pool), *context.adapter_of(pool).config_path)
-        return [infrastructure], secrets_in(config)
+        return [infrastructure], _secrets_in(config)
 
     template = parse_machine_template(context.pool_object(pool))
     if template.bootstrap_ref.name:
         return [infrastructure, template.bootstrap_ref], []
     if template.data_secret_name:
-        bootstrap_data = SecretKey(template.data_secret_name, "value")  # the key that Cluster API prescribes
+        bootstrap_data = _SecretKey(template.data_secret_name, "value")  # the key that Cluster API prescribes
         return [infrastructure], [bootstrap_data]
     return [infrastructure], []
 
@@ -85,3 +101,130 @@ def _metal3_references(template_ref: Reference, spec: Object) -> list[_Metal3Ref
     return [
         _Metal3Reference(field, get_str(spec, field, "name"), get_str(spec, field, "namespace")) for field in fields
     ]
+
+
+def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Reference) -> Object | PreconditionOutcome:
+    """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
+    try:
+        template = context.find_template(template_ref)
+    except NotServed as error:
+        message = f"the kind of {template_ref} is not served ({error})"
+        fix = safe_remedy(f"install the provider of {template_ref.kind}, or correct the reference in git")
+        return PreconditionOutcome(
+            rule="missing-template",
+            status=Status.FAILED,
+            pool_reference=pool.reference,
+            object_name=template_ref.name,
+            message=message,
+            remedies=(fix,),
+        )
+    except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
+        raise
+    except Forbidden:
+        return _unreadable_template(context, pool, template_ref)
+
+    if template is None or is_deleting(template):
+        return _missing_template(context, pool, template_ref, deleting=template is not None)
+    return get_dict(template, "spec", "template", "spec")
+
+
+def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Reference) -> PreconditionOutcome:
+    """Return the precondition result for a template that the run has no permission to list.
+
+    If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
+    UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
+    """
+    if _is_of_configured_provider(context, template_ref):
+        status = Status.UNKNOWN
+        fix = "check `infrastructure` in rollout.yaml, export and sync"
+    else:
+        status = Status.SKIPPED
+        fix = "grant that to check it"
+
+    plural = pluralize_kind(template_ref.kind)
+    message = f"{template_ref}: listing {plural} in namespace {context.namespace} is forbidden"
+    return PreconditionOutcome(
+        rule="missing-template",
+        status=status,
+        pool_reference=pool.reference,
+        object_name=template_ref.name,
+        message=message,
+        remedies=(safe_remedy(fix),),
+    )
+
+
+def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -> bool:
+    if template_ref.group != BOOTSTRAP_GROUP:
+        return True  # an infrastructure template
+    adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
+    return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
+
+
+def _missing_template(
+    context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool
+) -> PreconditionOutcome:
+    state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
+    message = f"{template_ref} {state}, so no replacement can be created"
+    return PreconditionOutcome(
+        rule="missing-template",
+        status=Status.FAILED,
+        pool_reference=pool.reference,
+        object_name=template_ref.name,
+        message=printable(message, _MAX_MESSAGE_CHARS),
+        remedies=_creation_remedies(template_ref),
+    )
+
+
+def _creation_remedies(missing: Reference | str) -> tuple[Remedy, ...]:
+    return (safe_remedy(f"create {printable(str(missing), _MAX_SUBJECT_CHARS)}, or correct the reference in git"),)
+
+
+def _secrets_in(config: Object) -> list[_SecretKey]:
+    """Return the name and key of each Secret in a KubeadmConfig spec. A TalosConfig refers to none."""
+    sources = [get_dict(file, "contentFrom", "secret") for file in get_list(config, "files")]
+    sources += [get_dict(user, "passwdFrom", "secret") for user in get_list(config, "users")]
+    named_sources = [source for source in sources if get_str(source, "name")]
+    return [_SecretKey(get_str(source, "name"), get_str(source, "key")) for source in named_sources]
+
+
+def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Iterator[PreconditionOutcome]:
+    """Yield an outcome if the Secret is missing, is unreadable or lacks `key`."""
+    subject = f"Secret {context.namespace}/{printable(name, _MAX_NAME_CHARS)}"
+    try:
+        keys = context.cached((SECRET, name), lambda: _read_secret_keys(context, name))
+    except NotFound:
+        yield _unusable_secret(pool, name, subject, "does not exist")
+        return
+
+    if keys is None:
+        message = f"{subject} may not be read"
+        yield PreconditionOutcome(
+            rule="missing-secret",
+            status=Status.SKIPPED,
+            pool_reference=pool.reference,
+            object_name=name,
+            message=message,
+        )
+    elif key != _ANY_KEY and key not in keys:
+        yield _unusable_secret(pool, name, subject, f"has no key {printable(key, _MAX_NAME_CHARS)}")
+
+
+def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None:
+    """Return the Secret's keys, or None if it may not be read.
+
+    An access review comes first, to keep denied requests out of the audit log.
+    """
+    if not context.cluster.allowed("get", SECRET.group, SECRET.plural, context.namespace, name):
+        return None
+    return frozenset(get_dict(context.cluster.get(SECRET, context.namespace, name), "data"))
+
+
+def _unusable_secret(pool: Pool, name: str, subject: str, problem: str) -> PreconditionOutcome:
+    return PreconditionOutcome(
+        rule="missing-secret",
+        status=Status.FAILED,
+        pool_reference=pool.reference,
+        object_name=name,
+        message=f"{subject} {problem}, so a replacement cannot start",
+        remedies=_creation_remedies(subject),
+    )

@@ -1,15 +1,7 @@
 """Makes mypy verify the probes, which `evaluation` loads by name. No step imports this module."""
 
-from guards.probes import (
-    disruption_budgets,
-    hosts,
-    images,
-    last_copies,
-    local_volumes,
-    references,
-    successors,
-    talos_config,
-)
+from guards.probes import disruption_budgets, images, last_copies, local_volumes, references, successors, talos_config
+from guards.probes.bare_metal import hosts
 from guards.probes.context import ProbeFunction
 
 PROBES: list[ProbeFunction] = [

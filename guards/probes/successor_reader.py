@@ -2,29 +2,48 @@
 
 The rules of `guards.judge` also check files in git, so they take each object as a `ConfigObject`, whose values carry a
 line number. A value from the cluster has `NO_LOCATION` instead.
+
+Objects outside the Cluster's namespace matter too. A Sidero Server can add patches, an Environment selects the Talos
+that boots first, and the release of a provider determines what it generates. What the caller may not read is left out.
 """
 
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.core.gate.machines.versions import members_at_next_join, parse_version_numbers
 from guards.core.model import Machine, Pool
-from guards.judge.kubeadm import needs_kubelet_binding
-from guards.judge.successor import NO_LOCATION, Capabilities, ConfigObject, Member, Successor
-from guards.judge.talos.releases import find_provider_talos
-from guards.kube.access import CLUSTER
+from guards.judge.kubeadm import needs_kubelet_binding, release_from_images
+from guards.judge.successor import NO_LOCATION, SERVER_KEYS, Capabilities, ConfigObject, Member, Successor
+from guards.judge.talos.releases import find_provider_releases, find_provider_talos
+from guards.kube.access import (
+    CLUSTER,
+    CLUSTER_WIDE,
+    INFRA_GROUP,
+    SIDERO_GROUP,
+    TALOS_PROVIDER,
+    TALOS_PROVIDER_NAME,
+    TALOS_PROVIDER_NAMESPACES,
+    Kind,
+)
 from guards.kube.capi.templates import parse_machine_template
-from guards.kube.errors import NotFound
-from guards.kube.fields import get_dict
+from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
+from guards.kube.fields import get_bool, get_dict, get_list, get_str, get_str_list, is_deleting
+from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.probes import talos_inputs
-from guards.probes.config_objects import ignore_inaccessible, to_config_object
+from guards.probes.bare_metal.consumers import owner_machine_name
 from guards.probes.context import ProbeContext
-from guards.probes.kubeadm_inputs import read_kubeadm_release
-from guards.probes.sidero_inputs import read_sidero_inputs
 from guards.shared.located import YamlNode, to_node
+from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.values import Reference
 
 _TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
+
+_DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+_KUBEADM_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=control-plane-kubeadm"
+
+_TALOS_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=bootstrap-talos"
 
 
 def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities) -> Successor:
@@ -40,13 +59,13 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
 
     reference = context.infrastructure_ref_of(pool)
     infrastructure = _read_infrastructure(context, reference)
-    sidero = read_sidero_inputs(context, pool, infrastructure, capabilities, is_talos=is_talos)
+    sidero = _read_sidero_inputs(context, pool, infrastructure, capabilities, is_talos=is_talos)
 
     network = None
     provider_releases: frozenset[str] = frozenset()
     if capabilities.get_talosctl and is_talos:
         network = _read_network(context)
-        provider_releases = context.read_once(talos_inputs.read_provider_releases)
+        provider_releases = context.read_once(_read_provider_releases)
 
     oldest_version = _find_oldest_version(context, pool)
     return Successor(
@@ -90,7 +109,7 @@ def read_own_config(context: ProbeContext, pool: Pool, machine: Machine) -> Conf
         config = context.cached((kind, name), lambda: context.cluster.get(kind, context.namespace, name))
     except NotFound:
         return None
-    return to_config_object(kind.name, name, config, "spec")
+    return _to_config_object(kind.name, name, config, "spec")
 
 
 def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObject | None]:
@@ -104,7 +123,7 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
     if kind == "TalosConfig":
         return kind, _read_bootstrap_config(context, pool, source=template_ref)
     if kind == "KubeadmConfig":
-        with ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
+        with _ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
             return kind, _read_bootstrap_config(context, pool, source=template_ref)
     return kind, None
 
@@ -120,9 +139,9 @@ def _read_bootstrap_config(context: ProbeContext, pool: Pool, source: Pool | Ref
 
 def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigObject | None:
     template = None
-    with ignore_inaccessible():
+    with _ignore_inaccessible():
         template = context.find_template(reference)
-    return to_config_object(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
+    return _to_config_object(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
 
 
 def _read_network(context: ProbeContext) -> YamlNode:
@@ -145,5 +164,204 @@ def _read_kubeadm_provider(context: ProbeContext, pool: Pool, bootstrap_kind: st
     """Return the kubeadm provider's release if the upgrade needs a new ClusterRoleBinding, and otherwise ""."""
     is_kubeadm_control_plane = pool.scope is Scope.CONTROL_PLANE and bootstrap_kind == "KubeadmConfig"
     if is_kubeadm_control_plane and needs_kubelet_binding(oldest_version, pool.version):
-        return context.read_once(read_kubeadm_release)
+        return context.read_once(_read_kubeadm_release)
     return ""
+
+
+def _read_kubeadm_release(context: ProbeContext) -> str:
+    """Return the tag of the provider's image; empty if it is unknown.
+
+    An access review comes first, to keep denied requests out of the audit log.
+    """
+    if not context.cluster.allowed("list", _DEPLOYMENT.group, _DEPLOYMENT.plural, ""):
+        return ""
+
+    containers = []
+    for deployment in context.cluster.list(_DEPLOYMENT, CLUSTER_WIDE, _KUBEADM_PROVIDER_SELECTOR, dict):
+        containers += get_list(deployment, "spec", "template", "spec", "containers")
+    return release_from_images(get_str(container, "image") for container in containers)
+
+
+class SideroInputs(NamedTuple):
+    """What an infrastructure template selects. A field is None or empty if it does not apply or was not read."""
+
+    servers: tuple[ConfigObject, ...] | None
+    server_class: ConfigObject | None
+    environments: dict[str, ConfigObject]
+
+
+def _read_sidero_inputs(
+    context: ProbeContext, pool: Pool, template: ConfigObject | None, capabilities: Capabilities, *, is_talos: bool
+) -> SideroInputs:
+    """Follow the references of the pool's infrastructure template. Another provider's template has none."""
+    if template is None:
+        return SideroInputs(servers=None, server_class=None, environments={})
+
+    servers = None
+    if is_talos and _may_read_servers(context, capabilities):
+        servers = _read_servers(context, pool, template)
+
+    server_class = None
+    if _may_read_classes(context, capabilities):
+        server_class = _read_server_class(context, template)
+
+    environments = {}
+    if (servers or server_class) and _has_probe(context, Probe.IMAGES):
+        environments = context.read_once(_read_environments)
+    return SideroInputs(servers, server_class, environments)
+
+
+def _read_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> tuple[ConfigObject, ...] | None:
+    """Return the Sidero Servers that an infrastructure template selects, or None if they are not read."""
+    if template.spec.text("serverClassRef", "name") or template.spec.at("serverRef"):
+        return _read_candidate_servers(context, pool, template)
+    return None
+
+
+def _read_server_class(context: ProbeContext, template: ConfigObject) -> ConfigObject | None:
+    """Return the ServerClass that an infrastructure template selects, or None if it is not read."""
+    class_name = template.spec.text("serverClassRef", "name")
+    is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
+    if class_name and not is_pinned:
+        with _ignore_inaccessible():
+            class_kind = context.cluster.discovered(SIDERO_GROUP, "ServerClass")
+            classes = context.list_by_name(class_kind, CLUSTER_WIDE)
+            return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
+    return None
+
+
+def _may_read_servers(context: ProbeContext, capabilities: Capabilities) -> bool:
+    # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
+    return bool(capabilities.get_talosctl) or _has_probe(context, Probe.HOSTS)
+
+
+def _may_read_classes(context: ProbeContext, capabilities: Capabilities) -> bool:
+    checks_images = bool(capabilities.look_up_image) or _has_probe(context, Probe.IMAGES)
+    return checks_images or _may_read_servers(context, capabilities)
+
+
+def _has_probe(context: ProbeContext, probe: Probe) -> bool:
+    return probe in parse_probes(context.parameters.preconditions)
+
+
+def _read_candidate_servers(
+    context: ProbeContext, pool: Pool, template: ConfigObject
+) -> tuple[ConfigObject, ...] | None:
+    """Return the Servers that the pool's next machine may get: the pool's own first, then the free ones."""
+    try:
+        return tuple(_candidate_servers(context, pool, template))
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return None
+
+
+def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> Iterator[ConfigObject]:
+    """Yield the Server that the template names, or else the usable Servers of its ServerClass."""
+    servers = _list_sidero_objects(context, "Server")
+    pinned_name = template.spec.text("serverRef", "name")
+    if pinned_name:
+        names = [pinned_name]
+    else:
+        class_name = template.spec.text("serverClassRef", "name")
+        names = _server_names_in_class(context, pool, class_name)
+
+    for name in names:
+        if name not in servers:
+            continue
+        server = servers[name]
+        if pinned_name or _can_be_allocated(server):
+            spec = get_dict(server, "spec")
+            relevant_spec = {key: value for key, value in spec.items() if key in SERVER_KEYS}
+            yield ConfigObject("Server", name, to_node(relevant_spec, NO_LOCATION))
+
+
+def _server_names_in_class(context: ProbeContext, pool: Pool, class_name: str) -> list[str]:
+    """Return the Servers of a ServerClass that the pool uses now, followed by the free ones."""
+    server_class = _list_sidero_objects(context, "ServerClass").get(class_name, {})
+    server_by_machine = context.read_once(_servers_by_machine)
+    machines = context.snapshot.machines_in_pool(pool)
+    pool_servers = {server_by_machine.get(machine.name) for machine in machines}
+
+    used_names = get_str_list(server_class, "status", "serversInUse")
+    free_names = get_str_list(server_class, "status", "serversAvailable")
+    own_names = [name for name in used_names if name in pool_servers]
+    return [*own_names, *free_names]
+
+
+def _list_sidero_objects(context: ProbeContext, kind: str) -> Mapping[str, Object]:
+    return context.list_by_name(context.cluster.discovered(SIDERO_GROUP, kind), CLUSTER_WIDE)
+
+
+def _can_be_allocated(server: Object) -> bool:
+    if not get_bool(server, "spec", "accepted"):
+        return False
+    return not get_bool(server, "spec", "cordoned") and not is_deleting(server)
+
+
+def _servers_by_machine(context: ProbeContext) -> dict[str, str]:
+    kind = context.cluster.discovered(INFRA_GROUP, "MetalMachine")
+    server_names = {}
+    for metal_machine in context.list_by_name(kind, context.namespace).values():
+        machine_name = owner_machine_name(metal_machine, context.namespace)
+        server_names[machine_name] = get_str(metal_machine, "spec", "serverRef", "name")
+    return server_names
+
+
+def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
+    """Return the Environments without their kernel arguments, which can hold a token."""
+    try:
+        by_name = _list_sidero_objects(context, "Environment")
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return {}
+
+    environments = {}
+    for name, environment in by_name.items():
+        spec = {"initrd": {"url": get_str(environment, "spec", "initrd", "url")}}
+        environments[name] = ConfigObject("Environment", name, to_node(spec, NO_LOCATION))
+    return environments
+
+
+def _read_provider_releases(context: ProbeContext) -> frozenset[str]:
+    """Return the release of the bootstrap provider, by the tag of its image."""
+    try:
+        deployments = _read_provider_deployments(context)
+    except Unauthenticated:
+        raise
+    except (Forbidden, NotServed):
+        return frozenset()
+
+    containers = []
+    for deployment in deployments:
+        containers += get_list(deployment, "spec", "template", "spec", "containers")
+    return find_provider_releases(get_str(container, "image") for container in containers)
+
+
+def _read_provider_deployments(context: ProbeContext) -> list[Object]:
+    """Return the bootstrap provider's Deployment from one of its usual namespaces, or else search all namespaces."""
+    for namespace in TALOS_PROVIDER_NAMESPACES:
+        with suppress(NotFound):
+            return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
+    # A run may not search all namespaces, but a user of `plan` may be allowed to.
+    return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
+
+
+@contextmanager
+def _ignore_inaccessible() -> Iterator[None]:
+    """Skip the rest of the block if RBAC forbids a request, or if the requested kind is not installed."""
+    try:
+        yield
+    except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
+        raise
+    except (Forbidden, NotServed):
+        pass
+
+
+def _to_config_object(kind: str, name: str, resource: Object | None, *path: str) -> ConfigObject | None:
+    """Wrap the part of `resource` at `path` for the rules, or return None if there is no resource."""
+    if resource is None:
+        return None
+    spec = to_node(get_dict(resource, *path), NO_LOCATION)
+    return ConfigObject(kind, name, spec)

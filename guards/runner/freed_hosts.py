@@ -47,8 +47,8 @@ from guards.kube.lease.lock import LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import RebootMode, Scope
+from guards.probes.bare_metal.sidero_servers import boot_service_nodes, read_servers
 from guards.probes.prober import Prober
-from guards.probes.sidero_servers import boot_service_nodes, read_servers
 from guards.runner.own_workflow import OwnWorkflowReader
 from guards.runner.permit_writer import age_on_both_clocks
 from guards.runner.renewal import MAX_SNAPSHOT_AGE

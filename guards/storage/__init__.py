@@ -1,13 +1,11 @@
-"""What a rollout does for each supported storage system.
+"""What a rollout does for each *entry* under `storage` in rollout.yaml, such as `{kind: rook, disks: wiped}`.
 
-The user declares a system with an *entry* under `storage` in rollout.yaml, such as `{kind: rook, disks: wiped}`.
-`disks` says whether a replacement erases the data disks (`wiped`) or brings them back with their data (`kept`).
+`disks` says whether a replacement erases the data disks (`wiped`) or brings them back with their data (`kept`). Each
+system has a package with four modules, which are loaded by name and by different pods. `profile` declares its checks,
+waivers and permissions. `copies` tells the preconditions which data would lose its last copy, and `freed` does so for a
+host whose Machine is gone. `steps` runs around each machine. The modules `profile`, `copies` and `steps` in this folder
+define their interfaces.
 
-Each system has a package with four modules that the rest of the project loads by name:
-
-- `profile` declares its checks, waivers and permissions, without any I/O (`guards.storage.profile`).
-- `copies` tells the preconditions which volumes it covers, and which would lose their last copy
-  (`guards.storage.copies`).
-- `freed` tells what would be lost by wiping a host whose Machine is already gone.
-- `steps` has what runs around each machine (`guards.storage.steps`).
+A step goes from `pod` through `step_runner` to `sequence`, which is the place to start reading. `rules` says when
+copies may be discarded, and `capacity` when the storage is back. `unguarded` finds the volumes that no entry covers.
 """

@@ -1,4 +1,4 @@
-"""Applies the changes that a storage system plans, and undoes a preparation such as Ceph's `noout` flag.
+"""Apply the changes that a storage system plans, and repeat an attempt that was refused or whose request failed.
 
 The module of a system, such as Rook, only reads its state and returns actions. They are all applied here, so that each
 is logged, and none is based on an outdated reading. Deadlines are values of the `monotonic` clock.
@@ -9,8 +9,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
+from guards.kube.errors import Forbidden, KubeError
+from guards.shared.cli_hints import cli_hint
 from guards.storage.receipt import Receipt
-from guards.storage.retry import retry
 from guards.storage.steps import (
     MAX_EVIDENCE_AGE_SECONDS,
     Refused,
@@ -24,6 +25,11 @@ T = TypeVar("T")
 
 FINAL_RELEASE_SECONDS = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
+
+RETRY_PAUSE_SECONDS = 5.0
+"""The seconds between two attempts."""
+MAX_DENIALS = 3
+"""The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,3 +90,29 @@ class StorageExecutor:
                 cause = f"{refusal.cause}; undoing the preparation failed too: {failure}"
                 raise Refused(cause, command=refusal.command, remedies=refusal.remedies) from None
             raise
+
+
+def retry(context: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
+    """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until the deadline."""
+    last_logged = ""
+    denials = 0
+    while True:
+        try:
+            return attempt()
+        except Refused as error:
+            denials = 0
+            refusal = error
+        except Forbidden as error:
+            denials += 1
+            connect = cli_hint("connect", context.hook_values["cluster"], context.hook_values["namespace"])
+            refusal = Refused(f"{error}; next: {connect}", final=denials >= MAX_DENIALS)
+        except KubeError as error:
+            denials = 0
+            refusal = Refused(str(error))
+
+        if refusal.is_final or monotonic() + RETRY_PAUSE_SECONDS > deadline:
+            raise refusal
+        if str(refusal) != last_logged:
+            last_logged = str(refusal)
+            context.log(f"waiting: {refusal}")
+        context.sleep(RETRY_PAUSE_SECONDS)

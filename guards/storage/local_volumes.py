@@ -1,8 +1,8 @@
 """Find the node-local PersistentVolumes: those whose data is on one Node's disks, and is lost when that is wiped.
 
 Kubernetes has no field for this. A volume counts as node-local if its node affinity selects a single Node, unless its
-driver is known to keep data elsewhere. A `local` or `hostPath` volume without such an affinity is attributed to the
-Nodes whose pods mount it.
+driver always keeps data outside the machines (`EXTERNAL_DRIVERS`). A `local` or `hostPath` volume without such an
+affinity is attributed to the Nodes whose pods mount it.
 """
 
 from collections.abc import Collection
@@ -18,8 +18,19 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.storage.affinity import Node, find_pinned_nodes, index_by_label
-from guards.storage.external import EXTERNAL_DRIVERS
 from guards.storage.volumes import NODE, VOLUME, Volume, list_pods_in, read_node, read_volume
+
+EXTERNAL_DRIVERS = frozenset({
+    # Clouds and hypervisors
+    "ebs.csi.aws.com", "efs.csi.aws.com", "fsx.csi.aws.com", "awsElasticBlockStore",
+    "disk.csi.azure.com", "file.csi.azure.com", "azureDisk", "azureFile", "pd.csi.storage.gke.io", "gcePersistentDisk",
+    "cinder.csi.openstack.org", "cinder", "csi.vsphere.vmware.com", "vsphereVolume",
+    "csi.hetzner.cloud", "dobs.csi.digitalocean.com",
+    # Appliances
+    "csi.trident.netapp.io", "csi.san.synology.com", "csi.hpe.com", "block.csi.ibm.com", "fc",
+    "csi-powermax.dellemc.com", "csi-powerstore.dellemc.com", "csi-isilon.dellemc.com", "csi-unity.dellemc.com",
+})  # fmt: skip
+"""Protocols such as NFS, iSCSI, SMB and RBD are missing on purpose: the machines themselves can serve them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,10 +35,8 @@ from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR, StorageEntry, parse_storage
 from guards.shared.text import printable
-from guards.storage.accounts import WorkloadClientFactory
-from guards.storage.step_runner import StepRunner
+from guards.storage.step_runner import StepRunner, WorkloadClientFactory, run_storage_trial
 from guards.storage.steps import Refused
-from guards.storage.trial import run_storage_trial
 
 MAX_MESSAGE_LENGTH = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""

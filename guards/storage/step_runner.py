@@ -1,23 +1,92 @@
-"""Connects a storage step to the workload cluster, verifies its accounts there, and runs it.
+"""Connect a storage step to the workload cluster, verify its accounts there, and run or try it.
 
-There are two accounts, each with a kubeconfig in a Secret. The reader is read-only, and the writer may change the
-storage system. Their permissions are verified before a machine is removed, while a missing one can do no harm.
+`capi-rollout connect` creates two accounts, each with a Secret that has one kubeconfig for each cluster. The *reader*
+is read-only, and the *writer* may change one storage system. Their permissions are verified before a machine is
+removed, while a missing one can do no harm.
+
+A *trial* shows before any machine is removed that the step's pod can work. At the start of a rollout, it only loads the
+kubeconfig. In a drill, it also verifies the permissions and lists what the real step would destroy on each Node. The
+trial's pod has only the reader's kubeconfig, so it cannot change anything.
 """
 
-from collections.abc import Callable, Iterable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, replace
+from itertools import product
+from pathlib import Path
 
+from guards.checks.credentials import SecretReader
 from guards.checks.outcome import UnusableCredential
-from guards.checks.session import require_read_only
+from guards.checks.session import endpoint_from_kubeconfig, require_read_only
 from guards.kube.api.client import Client
+from guards.kube.api.endpoint import Connection
+from guards.kube.errors import Forbidden, KubeError
+from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
-from guards.shared.storage import StorageEntry
+from guards.shared.naming import talosconfig_key
+from guards.shared.storage import Disks, StorageEntry
+from guards.shared.trials import NODES_INPUT
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
-from guards.storage.accounts import WorkloadClientFactory
+from guards.storage.executor import retry
 from guards.storage.profile import load_storage_profile, retry_timeout_seconds
-from guards.storage.retry import retry
 from guards.storage.sequence import StepSequence
-from guards.storage.steps import Refused, StepContext, load_storage_system
+from guards.storage.steps import Refused, StepContext, StorageSystem, load_storage_system
+
+MAX_DRILL_NODES = 30
+"""The number of Nodes that a drill reads. Each takes several requests."""
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadClientFactory:
+    """Opens clients for one workload cluster, and verifies their permissions."""
+
+    hook_inputs: Mapping[str, str]
+    """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
+    secret_reader: SecretReader
+    certificate_dir: Path
+    """Where the certificates are written."""
+    sleep: Callable[[float], None]
+
+    def open_client(self, secret: str) -> Client:
+        """Return a client for this cluster's kubeconfig in a Secret. Raises Refused if it is missing or invalid."""
+        source = self._describe_source(secret)
+        folder = self.certificate_dir / secret
+        folder.mkdir(exist_ok=True)
+
+        try:
+            kubeconfig = self.secret_reader(secret, self._kubeconfig_key)
+            if not kubeconfig:
+                raise UnusableCredential(f"{source} is missing")
+            endpoint = endpoint_from_kubeconfig(kubeconfig, source, folder)
+        except UnusableCredential as error:
+            raise self.make_refusal(str(error)) from error
+
+        # The connection needs no default namespace, because every request of a storage step names its own.
+        return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
+
+    def require_permissions(self, client: Client, secret: str, access_rules: Iterable[AccessRule]) -> None:
+        """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
+        for rule in access_rules:
+            if rule.advisory:
+                continue
+            names = rule.names or ("",)  # the empty name asks about every object
+            for resource, verb, name in product(rule.resources, rule.verbs, names):
+                if not client.allowed(verb, rule.group, resource, rule.namespace, name):
+                    location = rule.namespace or "the cluster"
+                    raise self.make_refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {location}")
+
+    def make_refusal(self, cause: str) -> Refused:
+        """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
+        connect = cli_hint("connect", self.hook_inputs["cluster"], self.hook_inputs["namespace"])
+        return Refused(cause, final=True, command=connect)
+
+    @property
+    def _kubeconfig_key(self) -> str:
+        """The cluster's key in a Secret. Kubeconfigs are stored under the same key as talosconfigs."""
+        return talosconfig_key(self.hook_inputs["namespace"], self.hook_inputs["cluster"])
+
+    def _describe_source(self, secret: str) -> str:
+        return f"key {self._kubeconfig_key} of Secret {secret}"
 
 
 class StepRunner:
@@ -100,3 +169,64 @@ class StepRunner:
             self._exit_stack.callback(client.close)
             self._clients_by_secret[secret] = client
         return self._clients_by_secret[secret]
+
+
+def run_storage_trial(
+    entry: StorageEntry, phase: Phase, client_factory: WorkloadClientFactory, log: Callable[[str], None]
+) -> str:
+    """Run the trial. Return a report of what the step would destroy, or "" if there is nothing to report.
+
+    Raise Refused if the trial fails. Only a drill passes Node names, and only then are requests sent: a rollout should
+    wait for an unreachable workload cluster instead of failing its trial.
+    """
+    system = load_storage_system(entry)
+    drill_nodes_csv = client_factory.hook_inputs.get(NODES_INPUT, "")
+    is_drill = bool(drill_nodes_csv)
+    with closing(client_factory.open_client(KUBECONFIGS_SECRET)) as reader:
+        if not is_drill:  # loading the kubeconfig was the whole trial
+            return ""
+
+        try:
+            require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS_SECRET}")
+            client_factory.require_permissions(
+                reader, KUBECONFIGS_SECRET, load_storage_profile(entry).read_access_rules
+            )
+            if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
+                return ""
+            context = StepContext(
+                entry=entry,
+                hook_values=client_factory.hook_inputs,
+                reader=reader,
+                get_write_client=_refuse_write_client,
+                sleep=client_factory.sleep,
+                log=log,
+            )
+            return "\n".join(describe_data_at_stake(context, system, drill_nodes_csv.split(",")))
+        except (Forbidden, UnusableCredential) as error:
+            raise client_factory.make_refusal(str(error)) from error
+        except KubeError as error:
+            raise Refused(str(error)) from error
+
+
+def describe_data_at_stake(context: StepContext, system: StorageSystem, nodes: list[str]) -> Iterator[str]:
+    """Yield a line for each Node on which the system keeps something."""
+    destroys_data = context.entry.disks is Disks.WIPED and load_storage_profile(context.entry).needs_write_access
+    verb = "destroy" if destroys_data else "destroy nothing, and wait for"
+
+    # `system.record` only reads: it returns the identities of what the storage system keeps on one Node.
+    data_by_node = {}
+    for node in nodes[:MAX_DRILL_NODES]:
+        hook_values = {**context.hook_values, "node": node}
+        data_by_node[node] = system.record(replace(context, hook_values=hook_values))
+
+    for node, stored_data in data_by_node.items():
+        if stored_data:
+            yield f"after {node} it would {verb} {system.describe(stored_data)}"
+    if not any(data_by_node.values()):
+        yield f"{context.entry.kind} keeps nothing on the {len(data_by_node)} Nodes that were read"
+    if len(nodes) > MAX_DRILL_NODES:
+        yield f"{len(nodes) - MAX_DRILL_NODES} more Nodes were not read"
+
+
+def _refuse_write_client() -> Client:
+    raise Refused("a trial may not change anything", final=True)

@@ -3,7 +3,7 @@
 `read_node` and `read_volume` parse one manifest. Pass them to `Client.list`, which applies them to each item.
 """
 
-from collections.abc import Callable, Set
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TypeVar
@@ -177,3 +177,11 @@ def find_replica_count(parameters: Object) -> int | None:
     """Return the number of replicas in the parameters of a StorageClass, or in the attributes of a volume."""
     values = [str(value) for key, value in parameters.items() if key.rpartition("/")[2] in _REPLICA_COUNTS]
     return min((int(value) for value in values if value.isdecimal()), default=None)
+
+
+def ready_condition(conditions: Iterable[Object]) -> Object:
+    """Return the condition of type Ready. Empty if there is none."""
+    for condition in conditions:
+        if get_str(condition, "type") == "Ready":
+            return condition
+    return {}

@@ -1,5 +1,9 @@
 """`preconditions.workloads`: read what works on a Node, and compare that with the cluster after its replacement.
 
-The modules `pods`, `controllers` and `needs` parse the API objects. `baseline`, `comparison` and `claims` make the
-decisions. `reader` sends the requests, and `monitor` repeats them in the background.
+Start with `baseline`, which says what is expected afterwards, and `comparison`, which says what counts as a regression.
+`guards.core.gate.conditions.workloads` decides what a run does about one. See docs/workloads.md.
+
+- `pods` decides whether a pod works. `controllers` and `needs` parse its owner, and what it needs from a Node.
+- `claims` finds the volumes that were on the old machine, and `messages` has the wording and the remedies.
+- `reader` sends the requests, and `monitor` repeats them in the background.
 """

@@ -18,7 +18,7 @@ from guards.core.workloads import STATIC_POD, Workload, WorkloadBaseline
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
+from guards.workloads.reader import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
 MAX_WORKLOADS = 250
 """The most workloads in one baseline. It is stored in the Lease and the RolloutPermit, whose sizes are limited."""

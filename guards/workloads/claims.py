@@ -8,13 +8,13 @@ from dataclasses import dataclass
 
 from guards.core.workloads import WorkloadBaseline
 from guards.storage.affinity import AffinityTerm
-from guards.storage.unguarded.declarations import may_be_lost
+from guards.storage.unguarded.decision import may_be_lost
 from guards.storage.unguarded.drivers import CephLocations, DataLocation, identify_backend
 from guards.storage.unguarded.model import BoundVolume
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.needs import NodeCapabilities
 from guards.workloads.pods import Pod
-from guards.workloads.view import WorkloadView
+from guards.workloads.reader import WorkloadView
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,13 @@ from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller, without_node
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner, static_pods_on
+from guards.workloads.reader import (
+    WorkloadView,
+    pods_of_controller,
+    pods_of_controller_on,
+    pods_of_owner,
+    static_pods_on,
+)
 
 MAX_REGRESSIONS = 25
 """The comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""

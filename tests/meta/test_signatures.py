@@ -1,6 +1,6 @@
 """Whatever is loaded by name is also listed where mypy verifies it."""
 
-from guards.probes.evaluation import _PROBE_FUNCTIONS
+from guards.probes.prober import _PROBE_FUNCTIONS
 from guards.probes.signatures import PROBES
 from guards.shared.storage import StorageKind
 from guards.storage.signatures import COPIES, LOSSES, PROFILES, SYSTEMS

@@ -15,7 +15,7 @@ from guards.kube.errors import KubeError, NotServed
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile
 from guards.storage.unguarded.policy import VolumePolicy
-from guards.storage.unguarded.signs import MARKER_KINDS, namespace_with_data
+from guards.storage.unguarded.reading import MARKER_KINDS, namespace_with_data
 from workflows.connect.volumes import NEW_CONFIG_POLICY, VolumeQuestion, VolumeSurvey, survey_volumes
 
 SERVICE = Kind("Service", "", "services", ("v1",))

@@ -12,8 +12,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from guards.checks.kubeconfig import endpoint_from_kubeconfig
 from guards.checks.outcome import UnusableCredential
+from guards.checks.session import endpoint_from_kubeconfig
 from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, CLUSTER, CLUSTER_WIDE, MACHINE, SECRET
 from guards.kube.api.client import Client

@@ -11,7 +11,7 @@ from guards.kube.access import SIDERO_GROUP
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
-from guards.probes.sidero_servers import has_power_management
+from guards.probes.bare_metal.sidero_servers import has_power_management
 
 
 def note_hosts_without_bmc(client: ManagementCluster, machines: list[Object]) -> Iterator[str]:

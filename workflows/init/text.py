@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
-from guards.probes.hosts import INVENTORY_READERS
+from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
 from workflows.connect.detect import format_storage_entry
 from workflows.init import talosctl

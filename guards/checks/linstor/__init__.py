@@ -1,7 +1,8 @@
 """LINSTOR under the Piraeus operator, whose Kubernetes objects do not report its replicas.
 
-- `controller` queries LINSTOR's REST API.
-- `metrics` and `declared` supply the same facts, as far as possible, if that API needs a client certificate.
-- `reading` joins the result with `kubernetes_objects` into a `state.LinstorState`, using `volumes` and `replicas`.
-- `health` is the health check. The preconditions and steps in `guards.storage.linstor` use the same state.
+Start with `state`, which says which replicas count as copies. `health` is the health check on that state, and the
+preconditions and steps in `guards.storage.linstor` use it too.
+
+`reading` builds the state from `kubernetes_objects` and LINSTOR's REST API (`controller`). If that API needs a client
+certificate, `metrics` supplies the same facts, as far as possible.
 """

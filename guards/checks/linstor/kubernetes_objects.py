@@ -1,10 +1,17 @@
-"""Read what Kubernetes knows about LINSTOR's storage: PersistentVolumes, LinstorSatellites and Nodes."""
+"""Read what Kubernetes knows about LINSTOR: its PersistentVolumes, satellites and Nodes, and its declared settings.
 
-from dataclasses import dataclass
+The declared settings stand in for the real ones if the controller's API needs a client certificate. The CSI driver
+copies a StorageClass into a resource group, and Piraeus copies the LinstorCluster's properties to the controller. A
+change that was made in LINSTOR itself does not show here.
+"""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from guards.checks.linstor import controller
-from guards.checks.linstor.declared import CSI_DRIVER
+from guards.checks.linstor.controller import Properties
 from guards.checks.linstor.state import Satellite
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -14,6 +21,7 @@ from guards.kube.fields import (
     get_field,
     get_list,
     get_str,
+    get_str_dict,
     get_str_list,
     get_time,
     is_deleting,
@@ -24,6 +32,11 @@ from guards.kube.ports import Object
 _SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
 _NODE = Kind("Node", "", "nodes", ("v1",))
 _PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
+
+CSI_DRIVER = "linstor.csi.linbit.com"
+STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
+_CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
+_VALID_COUNT = re.compile(r"[1-9][0-9]?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,3 +120,78 @@ def _parse_kubernetes_node(manifest: Object) -> tuple[str, KubernetesNode]:
             down_since = get_time(condition, "lastTransitionTime")
     created_at = get_time(manifest, "metadata", "creationTimestamp")
     return require_str(manifest, "metadata", "name"), KubernetesNode(ready, down_since, created_at)
+
+
+@dataclass(frozen=True, slots=True)
+class StorageClass:
+    """The placement that a StorageClass asks for. `StorageClass()` stands for a class that is missing or unknown."""
+
+    replica_count: int | None = None
+    """The number of replicas, or None if it is unknown."""
+    uses_drbd: bool = True
+    starts_with_one_replica: bool = False
+    """Whether the driver places one replica whatever the count is, as with `placementPolicy: Balanced`."""
+    pool_names: tuple[str, ...] = ()
+    properties: Mapping[str, str] = field(default_factory=dict)
+
+
+def read_storage_classes(client: Client) -> dict[str, StorageClass]:
+    """Return the StorageClasses by name. Raises KubeError."""
+    return dict(client.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, parse_storage_class))
+
+
+def read_controller_properties(client: Client) -> Properties:
+    """Return the properties that the LinstorCluster sets on the controller. Raises KubeError."""
+
+    def list_properties(cluster: Object) -> list[Object]:
+        return list(get_list(cluster, "spec", "properties"))
+
+    properties = {}
+    for entries in client.list(_CLUSTER, CLUSTER_WIDE, ANY_LABELS, list_properties):
+        for entry in entries:
+            properties[get_str(entry, "name")] = get_str(entry, "value")
+    return Properties.model_validate(properties)
+
+
+def parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
+    """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
+    name = require_str(manifest, "metadata", "name")
+    if get_str(manifest, "provisioner") != CSI_DRIVER:
+        return name, StorageClass()
+
+    parameters = {}
+    properties = {}
+    counts = set()
+    for key, value in get_str_dict(manifest, "parameters").items():
+        if key.startswith((f"property.{CSI_DRIVER}/", "DrbdOptions/")):
+            properties[key.removeprefix(f"property.{CSI_DRIVER}/")] = value
+            continue
+        parameter = key.removeprefix(f"{CSI_DRIVER}/").lower()  # the driver needs no prefix, and ignores the case
+        parameters[parameter] = value
+        if parameter in ("placementcount", "autoplace"):
+            counts.add(value or "1")
+
+    layers = parameters.get("layerlist", "drbd").lower().split()
+    return name, StorageClass(
+        replica_count=_replica_count(counts, parameters),
+        uses_drbd="drbd" in layers,
+        starts_with_one_replica=parameters.get("placementpolicy", "").lower() == "balanced",
+        pool_names=tuple(parameters.get("storagepool", "").split()),
+        properties=properties,
+    )
+
+
+def _replica_count(counts: set[str], parameters: Mapping[str, str]) -> int | None:
+    """Return the number of replicas that a StorageClass asks for, or None if that is uncertain.
+
+    `counts` holds the values of `placementCount` and its synonym `autoPlace`.
+    """
+    if "nodelist" in parameters or "clientlist" in parameters:  # manual placement ignores the count
+        return None
+    if not counts:  # the driver's default is one, but a named group may have been given its count by hand
+        return None if "resourcegroup" in parameters else 1
+
+    count, *other_counts = counts
+    if other_counts or not _VALID_COUNT.fullmatch(count):  # if the synonyms disagree, the driver may use either
+        return None
+    return int(count)

@@ -10,14 +10,14 @@ are explained in the HELP lines of the response. The label names are those of LI
 """
 
 import math
+import re
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from guards.checks.linstor import controller, declared
+from guards.checks.linstor import controller, kubernetes_objects
 from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, ResourceRow
-from guards.checks.linstor.declared import StorageClass
-from guards.checks.linstor.samples import Samples, parse_samples, values_by_labels
+from guards.checks.linstor.kubernetes_objects import StorageClass
 from guards.kube.api.client import Client
 from guards.kube.errors import Malformed
 
@@ -30,6 +30,13 @@ _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsist
 
 4 is a replica that is meant to have no disk, and 90 is one that has lost its disk. LINSTOR reports Outdated as unknown.
 """
+
+_SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
+"""A line of Prometheus's text format, such as `linstor_node_state{node="w-1"} 2.0`."""
+_LABEL = re.compile(r'(\w+)="([^"]*)"')
+
+_Samples = Mapping[str, list[tuple[dict[str, str], float]]]
+"""The labels and the value of each sample, by metric."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,15 +55,15 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
 
     `class_names` has the StorageClass of each resource that has a PersistentVolume.
     """
-    class_by_name = declared.read_storage_classes(client)
+    class_by_name = kubernetes_objects.read_storage_classes(client)
     class_by_resource: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
         class_by_resource[resource] = class_by_name.get(name, StorageClass())
-    controller_properties = declared.read_controller_properties(client)
+    controller_properties = kubernetes_objects.read_controller_properties(client)
 
     body = controller.fetch(client, namespace, _METRICS_PATH)
     try:
-        samples = parse_samples(body.decode())
+        samples = _parse_samples(body.decode())
         pools = _build_pool_rows(samples)
         replicas = _build_replica_rows(samples, pools, class_by_resource)
         group_by_resource = _build_group_rows(samples, replicas, class_by_resource)
@@ -75,20 +82,20 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
         raise Malformed(request, "the response does not match LINSTOR's metrics") from None
 
 
-def _build_node_rows(samples: Samples) -> list[NodeRow]:
+def _build_node_rows(samples: _Samples) -> list[NodeRow]:
     rows = []
-    states = values_by_labels(samples, "linstor_node_state", "node")
+    states = _values_by_labels(samples, "linstor_node_state", "node")
     for (name,), state in states.items():
         status = "ONLINE" if state == _NODE_STATE_ONLINE else ""
         rows.append(NodeRow.model_validate({"name": name, "connection_status": status}))
     return rows
 
 
-def _build_pool_rows(samples: Samples) -> list[PoolRow]:
+def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
     label_names = "node", "storage_pool", "driver"
-    free_bytes = values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
-    error_counts = values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
-    total_bytes = values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
+    free_bytes = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *label_names)
+    error_counts = _values_by_labels(samples, "linstor_storage_pool_error_count", *label_names)
+    total_bytes = _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *label_names)
 
     rows = []
     for labels, total in total_bytes.items():
@@ -107,15 +114,15 @@ def _build_pool_rows(samples: Samples) -> list[PoolRow]:
 
 
 def _build_replica_rows(
-    samples: Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
+    samples: _Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
 ) -> list[ResourceRow]:
     """Return a row for each replica, by grouping the volume samples by resource and node."""
     label_names = "resource", "node", "volume", "storage_pool"
-    allocated = values_by_labels(samples, "linstor_volume_allocated_size_bytes", *label_names)
+    allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *label_names)
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
 
     volumes_by_replica = defaultdict(list)
-    for labels, state in values_by_labels(samples, "linstor_volume_state", *label_names).items():
+    for labels, state in _values_by_labels(samples, "linstor_volume_state", *label_names).items():
         resource, node, number, pool = labels
         volume = _VolumeMetrics(
             number=int(number),
@@ -155,7 +162,7 @@ def _build_replica_row(name: str, node: str, volumes: list[_VolumeMetrics], stor
 
 
 def _build_group_rows(
-    samples: Samples, replicas: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
+    samples: _Samples, replicas: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
 ) -> dict[str, GroupRow]:
     """Return the group of each resource, with the settings of its StorageClass."""
     group_names = {}
@@ -181,3 +188,29 @@ def _bytes_to_kib(size: float | None) -> int | None:
     if size is None or not math.isfinite(size):  # an unknown size is NaN
         return None
     return int(size) // 1024
+
+
+def _parse_samples(body: str) -> _Samples:
+    """Return the samples by metric; an absent metric has none. Raise ValueError for a malformed line."""
+    samples: _Samples = defaultdict(list)
+    for line in body.splitlines():
+        if not line.startswith("linstor_"):  # a comment, or a metric of the JVM
+            continue
+        match = _SAMPLE.fullmatch(line)
+        if match is None:
+            raise ValueError("not a sample")
+        metric, labels, value = match.groups("")
+        samples[metric].append((dict(_LABEL.findall(labels)), float(value)))
+    return samples
+
+
+def _values_by_labels(samples: _Samples, metric: str, *label_names: str) -> dict[tuple[str, ...], float]:
+    """Return a metric's values. Each is keyed by the values of the labels in `label_names`.
+
+    With the label name "node", the sample `linstor_node_state{node="w-1"} 2.0` gives `{("w-1",): 2.0}`.
+    """
+    values = {}
+    for labels, value in samples[metric]:
+        key = tuple(labels[name] for name in label_names)
+        values[key] = value
+    return values

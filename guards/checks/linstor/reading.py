@@ -1,21 +1,25 @@
 """Read LINSTOR's state with the read-only account.
 
 LINSTOR knows where the replicas are, and Kubernetes knows which claims use them and which Nodes are Ready. This module
-joins both into a `LinstorState`. A *row* is an object as LINSTOR's API returns it.
+joins both into a `LinstorState`. A *row* is an object as LINSTOR's API returns it. That API calls a volume a
+*definition*, and each of its replicas a *resource*, which has the definition's name. A PV is a PersistentVolume.
 """
 
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from guards.checks.linstor import controller, metrics
-from guards.checks.linstor.controller import Listing, NodeRow, PoolRow, Properties
+from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, Properties, ResourceRow
 from guards.checks.linstor.kubernetes_objects import (
     KubernetesNode,
+    PersistentVolume,
     list_nodes,
     list_persistent_volumes,
     list_satellites,
 )
-from guards.checks.linstor.state import LinstorState, Node, Satellite, StoragePool, Volume
-from guards.checks.linstor.volumes import build_volumes
+from guards.checks.linstor.state import LinstorState, Node, Replica, Satellite, StoragePool, Volume
 from guards.kube.api.client import Client
 from guards.kube.errors import Unreachable
 
@@ -23,6 +27,11 @@ _ERROR_BITS = 0xC000_0000_0000_0000
 """The bits of `ret_code` that an error sets. A warning sets only the first."""
 _DEFAULT_PERIOD_SECONDS = 3600
 """LINSTOR's default for `BalanceResourcesInterval` and `BalanceResourcesGracePeriod`."""
+
+_UNKNOWN_DISK_STATE = ""
+_INACTIVE_FLAGS = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
+_DISK_REMOVAL_FLAGS = frozenset({"EVACUATE", "DISK_REMOVE_REQUESTED", "DISK_REMOVING"})
+_DISKLESS_FLAGS = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
 
 
 def read_state(client: Client, namespace: str) -> LinstorState:
@@ -47,7 +56,7 @@ def read_state(client: Client, namespace: str) -> LinstorState:
     for row in listing.nodes:
         nodes[row.name] = _build_node(row, listing.pools, satellites.get(row.name), kubernetes_nodes.get(row.name))
 
-    volumes = build_volumes(listing, nodes, persistent_volumes)
+    volumes = _build_volumes(listing, nodes, persistent_volumes)
     if is_from_metrics:
         volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
 
@@ -109,3 +118,164 @@ def _balancing_delay_seconds(properties: Properties) -> int:
 
 def _period_seconds(value: str | None) -> int:
     return int(value) if value and value.isdecimal() else _DEFAULT_PERIOD_SECONDS
+
+
+def _build_volumes(
+    listing: Listing, nodes: Mapping[str, Node], persistent_volumes: list[PersistentVolume]
+) -> list[Volume]:
+    """Return all volumes in order of name, including PVs of which LINSTOR has no replica.
+
+    Raise Unreachable if LINSTOR's lists disagree, because an object was deleted between two requests.
+    """
+    pvs_by_resource: dict[str, list[PersistentVolume]] = defaultdict(list)
+    for pv in persistent_volumes:
+        pvs_by_resource[pv.resource].append(pv)
+
+    volumes = _build_existing_volumes(listing, nodes, pvs_by_resource)
+    known_names = {volume.resource_name for volume in volumes}
+    known_names.update(definition.name for definition in listing.definitions if _is_being_deleted(definition))
+    missing_volumes = [
+        _build_missing_volume(pvs[0]) for name, pvs in pvs_by_resource.items() if name not in known_names
+    ]
+    return sorted(volumes + missing_volumes, key=lambda volume: volume.name)
+
+
+def _build_existing_volumes(
+    listing: Listing, nodes: Mapping[str, Node], pvs_by_resource: Mapping[str, list[PersistentVolume]]
+) -> list[Volume]:
+    """Return the volumes that have replicas. LINSTOR also keeps definitions without any, for their snapshots."""
+    rows_by_resource = _group_replica_rows(listing, nodes)
+    node_by_host = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
+
+    volumes = []
+    for definition in listing.definitions:
+        rows = rows_by_resource.get(definition.name)
+        if not rows or _is_being_deleted(definition):
+            continue
+        group = listing.group_by_definition[definition.name]
+        if group is None:
+            raise _inconsistency_error(f"resource {definition.name}")
+        replicas = tuple(_build_replica(row, rows, nodes[row.node_name], node_by_host) for row in rows)
+        pvs = pvs_by_resource.get(definition.name, [])
+        volumes.append(_build_volume(definition, group, listing.controller_properties, pvs, replicas))
+    return volumes
+
+
+def _is_being_deleted(definition: DefinitionRow) -> bool:
+    # LINSTOR cannot finish deleting a volume while one of its nodes is dead. Such a volume is left out, or it would
+    # hold the repair of that node.
+    return "DELETE" in definition.flags
+
+
+def _group_replica_rows(listing: Listing, nodes: Mapping[str, Node]) -> dict[str, list[ResourceRow]]:
+    """Group the replicas by volume. Raise Unreachable if the volume or the node of one is not listed."""
+    rows_by_resource = defaultdict(list)
+    defined_names = {definition.name for definition in listing.definitions}
+    for row in listing.resources:
+        if row.name not in defined_names or row.node_name not in nodes:
+            raise _inconsistency_error(f"resource {row.name} on {row.node_name}")
+        rows_by_resource[row.name].append(row)
+    return rows_by_resource
+
+
+def _build_volume(
+    definition: DefinitionRow,
+    group: GroupRow,
+    controller_properties: Properties,
+    pvs: list[PersistentVolume],
+    replicas: tuple[Replica, ...],
+) -> Volume:
+    """Return a volume with its settings: the definition overrides the group, which overrides the controller."""
+    uses_drbd = all(replica.uses_drbd for replica in replicas)
+    desired_copies = 1
+    if uses_drbd and group.place_count:
+        desired_copies = max(group.place_count, 1)
+
+    levels = (definition.props, group.props, controller_properties)
+    balancing = _most_specific(level.balancing for level in levels)
+    initial_sync = _most_specific(level.initial_sync for level in levels)
+    inherited_action = _most_specific(level.evacuation_action for level in levels)
+    actions = [_most_specific([pv.evacuation_action, inherited_action]) for pv in pvs]
+
+    return Volume(
+        resource_name=definition.name,
+        claim_name=pvs[0].claim if pvs else "",
+        resource_group_name=group.name,
+        desired_copies=desired_copies,
+        uses_drbd=uses_drbd,
+        replicas=replicas,
+        allowed_pool_names=frozenset(group.pools),
+        is_auto_balanced=balancing != "false",
+        forces_initial_sync=initial_sync == "true",
+        deleted_by_evacuation="delete" in actions,
+    )
+
+
+def _build_missing_volume(pv: PersistentVolume) -> Volume:
+    """Return a volume that Kubernetes has, and of which LINSTOR reports nothing."""
+    return Volume(
+        resource_name=pv.resource,
+        claim_name=pv.claim,
+        resource_group_name="",
+        desired_copies=1,
+        uses_drbd=False,
+        replicas=(),
+        allowed_pool_names=frozenset(),
+        is_auto_balanced=False,
+        forces_initial_sync=False,
+        deleted_by_evacuation=False,
+    )
+
+
+def _most_specific(values: Iterable[str | None]) -> str:
+    """Return the value of the most specific level that sets a property, in lower case."""
+    return next((value.lower() for value in values if value), "")
+
+
+def _inconsistency_error(subject: str) -> Unreachable:
+    return Unreachable(f"LINSTOR's lists disagree about {subject}, as they do while it is being deleted")
+
+
+def _build_replica(
+    row: ResourceRow, siblings: list[ResourceRow], node: Node, node_by_host: Mapping[str, str]
+) -> Replica:
+    """Return the replica in `row`. `siblings` has the rows of all replicas of the same volume.
+
+    DRBD knows its peers by host name, which `node_by_host` translates to the names of their nodes.
+    """
+    connections = row.connections or {}
+    connected = [host.lower() for host, connection in connections.items() if connection.connected]
+    standalone = [host.lower() for host, connection in connections.items() if connection.message == "StandAlone"]
+
+    return Replica(
+        node=node,
+        uses_drbd=row.top_layer == "DRBD",
+        has_disk=_DISKLESS_FLAGS.isdisjoint(row.flags),
+        active=_INACTIVE_FLAGS.isdisjoint(row.flags),
+        is_disk_being_removed=not _DISK_REMOVAL_FLAGS.isdisjoint(row.flags),
+        has_temporary_disk="AUTO_DISKFUL" in row.flags,
+        disk_states=_disk_states(row, siblings),
+        pool_names=frozenset(volume.storage_pool_name for volume in row.volumes),
+        allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
+        connected_peer_names=frozenset(node_by_host[host] for host in connected if host in node_by_host),
+        standalone_peer_names=frozenset(node_by_host[host] for host in standalone if host in node_by_host),
+        created_at=_parse_creation_time(row.create_timestamp),
+    )
+
+
+def _disk_states(row: ResourceRow, siblings: list[ResourceRow]) -> frozenset[str]:
+    """Return the states of the replica's DRBD volumes. One that only a sibling has counts as unknown."""
+    states: dict[int, str] = {}
+    for sibling in siblings:
+        for volume in sibling.volumes:
+            states[volume.volume_number] = _UNKNOWN_DISK_STATE
+    for volume in row.volumes:
+        states[volume.volume_number] = volume.disk_state or _UNKNOWN_DISK_STATE
+    return frozenset(states.values())
+
+
+def _parse_creation_time(milliseconds: int | None) -> datetime | None:
+    seconds = (milliseconds or 0) // 1000
+    if seconds <= 1:  # until a replica is complete, its timestamp is a placeholder of one second
+        return None
+    return datetime.fromtimestamp(seconds, UTC)

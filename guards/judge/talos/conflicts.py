@@ -13,11 +13,9 @@ from collections.abc import Iterator
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos.generation import declared_talos_version
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.patch_sources import HOSTNAME_PATCH
 from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
-from guards.judge.talos.rendering import RenderedConfig
+from guards.judge.talos.rendering import HOSTNAME_PATCH, RenderedConfig, declared_talos_version
 from guards.judge.talos.reporting import patch_finding, value_finding
 from guards.shared.located import YamlNode
 

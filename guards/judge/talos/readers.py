@@ -10,11 +10,9 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos.generation import is_generated
 from guards.judge.talos.installer import find_installer_node
-from guards.judge.talos.patch_sources import Patch
 from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor_version
-from guards.judge.talos.rendering import RenderedConfig
+from guards.judge.talos.rendering import Patch, RenderedConfig, is_generated
 from guards.judge.talos.reporting import as_warning_unless_metal, patch_finding, value_finding
 from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version

@@ -12,11 +12,10 @@ from collections.abc import Iterator
 from guards.judge.findings import Rule, RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos import checks, conflicts, files, installer, readers
-from guards.judge.talos.install_disk import no_install_disk
-from guards.judge.talos.machine_type import wrong_machine_type
-from guards.judge.talos.per_server import RenderingCheck, for_each_server
+from guards.judge.talos.checks import wrong_machine_type
+from guards.judge.talos.installer import no_install_disk
 from guards.judge.talos.rendering import RenderedConfig
-from guards.judge.talos.reporting import SIDERO_TEMPLATE
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, RenderingCheck, for_each_server
 from guards.judge.talos.validation import validate_with_talosctl
 
 _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (

@@ -8,8 +8,8 @@ from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
-from guards.checks.kubeconfig import embedded_certificates
 from guards.checks.outcome import UnusableCredential
+from guards.checks.session import embedded_certificates
 from guards.core.poll import Poll
 from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.core.verdict import Finding

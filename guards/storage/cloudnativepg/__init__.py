@@ -1,1 +1,5 @@
-"""CloudNativePG on node-local volumes. `objects` reads its state, and `holds`, `rules` and `successor` decide."""
+"""CloudNativePG on node-local volumes (`kind: cloudnativepg`).
+
+Start with `model`, whose types `objects` reads from the cluster. `copies` decides which Nodes are held, and `rules`
+whether `steps` may destroy an instance whose disks were wiped.
+"""

@@ -10,7 +10,7 @@ from dataclasses import replace
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.cloudnativepg.holds import find_last_copies
+from guards.storage.cloudnativepg.copies import find_last_copies
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.unguarded.reading import read_volumes_on_disks

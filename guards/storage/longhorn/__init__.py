@@ -1,5 +1,6 @@
-"""Support for Longhorn, which replicates each volume across the disks of several Nodes.
+"""Longhorn, which replicates each volume across the disks of several Nodes (`kind: longhorn`).
 
-`reading` lists its objects, and `objects` parses them into the facts of `state`. `holds`, `drains`, `wiped`, `kept`
-and `successor` decide, without I/O.
+Start with `state`, which says when a replica counts as a copy, and which `reading` fills from the cluster. `copies`
+decides which Nodes are held. After a machine, `steps` compares the state with the `record` of its disks: `wiped` and
+`kept` decide, without I/O, and `changes` has the patches.
 """

@@ -10,7 +10,7 @@ from guards.kube.api.client import Client
 from guards.shared.remedies import safe_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
-from guards.storage.longhorn import holds
+from guards.storage.longhorn import copies
 from guards.storage.longhorn.reading import read_state
 
 
@@ -19,10 +19,10 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Ite
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node_name in state.nodes and bool(state.nodes[wipe.node_name].disks)
 
-    for volume, replicas in holds.volumes_with_replicas(state):
+    for volume, replicas in copies.volumes_with_replicas(state):
         if volume.is_erasure_coded and had_disks:
             back_up = safe_remedy(f"back {volume} up")
-            yield holds.make_volume_hold(wipe.node_name, volume, "is erasure-coded, which is not supported", back_up)
+            yield copies.make_volume_hold(wipe.node_name, volume, "is erasure-coded, which is not supported", back_up)
 
         if not replicas and not volume.faulted:  # it was never written to
             continue
@@ -35,5 +35,5 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Ite
         # lacks may still be on the host.
         lacks_replica = len(replicas) < volume.desired_replica_count
         if lacks_replica or any(replica.node_name == wipe.node_name for replica in replicas):
-            add_replica = holds.add_replica_remedy(state, volume)
-            yield holds.make_volume_hold(wipe.node_name, volume, "has no healthy replica on another Node", add_replica)
+            add_replica = copies.add_replica_remedy(state, volume)
+            yield copies.make_volume_hold(wipe.node_name, volume, "has no healthy replica on another Node", add_replica)

@@ -1,21 +1,23 @@
 """What runs around each machine: `guards.storage.steps.StorageSystem` for Longhorn.
 
 Before a machine goes, its Longhorn disks and tags are recorded. Afterwards, `wiped` decides how to replace erased
-disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the changes.
+disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the changes. The
+replacement then stays open until Longhorn has as many usable disks as were recorded (see `guards.storage.capacity`).
 """
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 
 from guards.kube.access import ANY_LABELS
+from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.storage.capacity import Capacity
-from guards.storage.longhorn.changes import Change, Delete, json_patch_test_op
+from guards.storage.longhorn.changes import Change, Delete, json_patch_test_op, kubectl_command
 from guards.storage.longhorn.kept import require_disks_recovered
-from guards.storage.longhorn.objects import parse_node
-from guards.storage.longhorn.reading import NODE, REPLICA, nodes_with_heartbeat, read_state
-from guards.storage.longhorn.record import make_record, parse_record
-from guards.storage.longhorn.state import Replica
-from guards.storage.longhorn.successor import measure_capacity
+from guards.storage.longhorn.profile import MANAGER_NAME
+from guards.storage.longhorn.reading import NODE, REPLICA, nodes_with_heartbeat, parse_node, read_state
+from guards.storage.longhorn.record import RecordedNode, make_record, parse_record
+from guards.storage.longhorn.state import LonghornState, Replica
 from guards.storage.longhorn.wiped import plan_next_changes
 from guards.storage.steps import StepContext, StorageAction, StorageRecord
 
@@ -68,7 +70,7 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
 def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     """Count the usable disks that have taken the place of the recorded ones."""
     state = read_state(call.reader, call.entry.namespace)
-    return [measure_capacity(state, parse_record(record), call.hook_values["successor_node"])]
+    return [_measure_capacity(state, parse_record(record), call.hook_values["successor_node"])]
 
 
 def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAction]:
@@ -96,3 +98,45 @@ def _apply_change(call: StepContext, change: Change) -> None:
     else:
         unchanged = json_patch_test_op("/metadata/resourceVersion", change.node.resource_version)
         client.patch(NODE, namespace, change.node.name, [unchanged, *change.operations])
+
+
+def _measure_capacity(state: LonghornState, old: RecordedNode, successor: str) -> Capacity:
+    """Count the disks that take replicas: the successor's, and recorded ones that have moved to another Node."""
+    usable_count = 0
+    for node_name in state.nodes:
+        for disk in state.usable_disks(node_name):
+            if node_name == successor or disk.uuid in old.disks_by_uuid:
+                usable_count += 1
+
+    expected_count = sum(disk.schedulable for disk in old.disks) if old.schedulable else 0
+    return Capacity(
+        unit=f"usable Longhorn disks on Node {successor}",
+        usable_count=usable_count,
+        expected_count=expected_count,
+        shortage_remedies=tuple(_shortage_remedies(state, successor)),
+    )
+
+
+def _shortage_remedies(state: LonghornState, node_name: str) -> Iterator[Remedy]:
+    """Yield what to do about each likely cause of a missing disk on the Node `node_name`."""
+    node = state.nodes.get(node_name)
+    if node is None or not state.is_node_live(node):
+        managers = f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER_NAME}"
+        yield inspection_remedy(f"find out why no Longhorn manager reports on Node {node_name}", managers)
+        return
+
+    unready_disks = [
+        f"{disk.path} ({disk.ready_condition.reason or 'no status'})"
+        for disk in node.disks
+        if not disk.ready_condition.is_true
+    ]
+    if unready_disks:
+        describe = kubectl_command(state.namespace, "describe", "nodes", node_name)
+        yield inspection_remedy(f"mount or repair what is not Ready: {', '.join(unready_disks)}", describe)
+
+    edit = kubectl_command(state.namespace, "edit", "nodes", node_name)
+    if not node.schedulable:  # that disables all its disks
+        yield safe_remedy(f"set allowScheduling for Node {node_name}", edit)
+    elif disabled_paths := [disk.path for disk in node.disks if not disk.schedulable]:
+        yield safe_remedy(f"set allowScheduling for {', '.join(disabled_paths)}", edit)
+    yield safe_remedy("mount a disk that spec.disks lacks, and add it there", edit)

@@ -19,7 +19,7 @@ from guards.kube.ports import Object
 from guards.shared.remedies import inspection_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
-from guards.storage.rook import holds
+from guards.storage.rook import copies
 from guards.storage.rook.copies import POOL_OWNER_KINDS, count_monitors, read_daemons
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
@@ -80,7 +80,7 @@ def _check_osds(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_Wip
     # Each Ceph pool must survive without those OSDs. A pool owner is a Rook object whose spec defines pools.
     for kind in POOL_OWNER_KINDS:
         for pool_owner in reader.list(kind, namespace, ANY_LABELS, dict):
-            if not all(_survives_without(pool, missing_osds) for pool in holds.pool_specs(pool_owner)):
+            if not all(_survives_without(pool, missing_osds) for pool in copies.pool_specs(pool_owner)):
                 name = pool_owner["metadata"]["name"]
                 yield _WipeRisk(name, f"{kind.name} {namespace}/{name} may have no complete copy without {osd_names}")
 
@@ -108,7 +108,7 @@ def _may_be_leaving(osd: OsdDeployment, pod: CephDaemon | None, wipe: HostWipe) 
 
 def _survives_without(pool_spec: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
     """Return whether a Ceph pool keeps all its data without these OSDs."""
-    spare_copies = holds.count_spare_copies(pool_spec)
+    spare_copies = copies.count_spare_copies(pool_spec)
     if spare_copies is None:  # this part of the spec defines no pool
         return True
     if pool_spec.get("failureDomain") == "osd":

@@ -16,7 +16,7 @@ from collections.abc import Collection
 from functools import partial
 
 from guards.kube.ports import Object
-from guards.storage.rook.maps import Osd, OsdMap
+from guards.storage.rook.evidence import Osd, OsdMap
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import StorageAction
 

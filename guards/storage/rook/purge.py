@@ -12,8 +12,7 @@ return actions for the caller to apply.
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from guards.storage.rook.evidence import find_removal_risk, read_osd_map
-from guards.storage.rook.maps import Osd, OsdMap, find_other_down_osds, format_osds
+from guards.storage.rook.evidence import Osd, OsdMap, find_other_down_osds, find_removal_risk, format_osds, read_osd_map
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction

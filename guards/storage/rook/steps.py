@@ -23,9 +23,8 @@ from guards.kube.ports import Object
 from guards.shared.resources import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
-from guards.storage.rook import missing_osds, noout, operator, osd_capacity, purge, successor
-from guards.storage.rook.evidence import find_removal_risk, read_osd_map
-from guards.storage.rook.maps import Osd, parse_osd_map
+from guards.storage.rook import noout, operator, purge, successor
+from guards.storage.rook.evidence import Osd, find_removal_risk, parse_osd_map, read_osd_map
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
@@ -111,7 +110,7 @@ def await_return(call: StepContext, record: StorageRecord) -> None:
     osds = read_osd_map(toolbox, recorded.fsid).find_osds(recorded.osds)
     missing = [osd for osd in osds if not _is_back(toolbox, osd)]
     if missing:
-        raise missing_osds.missing_osds_refusal(_read_successor(call), missing, call.hook_values["node"])
+        raise successor.missing_osds_refusal(_read_successor(call), missing, call.hook_values["node"])
 
 
 def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
@@ -126,7 +125,7 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
     recorded = _parse_record(record)
     successor_node = _read_successor(call)
     osd_map = read_osd_map(open_toolbox(call), recorded.fsid)
-    measured = osd_capacity.measure_capacity(successor_node, osd_map, recorded)
+    measured = successor.measure_capacity(successor_node, osd_map, recorded)
 
     # Rook creates an OSD's Deployment after its prepare job has set up the disk, so that job can explain a missing one.
     lacks_deployment = len(successor_node.local_deployments) < measured.expected_count

@@ -1,8 +1,9 @@
-"""Find the bound volumes that nothing accounts for. Runs, `install`, `plan`, `drill` and `doctor` all use it.
+"""Find the volumes that nothing accounts for (docs/storage.md#account-for-every-volume).
 
-- `reading` and `signs` read the volumes and the storage systems. No other module does I/O.
+Runs (`guards.probes.local_volumes`), `install`, `plan`, `drill` and `doctor` all use it. Start with `decision`, which
+compares the volumes with `policy`, what rollout.yaml says about them.
+
+- `reading` reads the volumes and the storage systems. No other module does I/O.
 - `drivers` knows where each volume driver keeps its data.
-- `decision` compares the volumes with what rollout.yaml says about them.
-- `systems` does the same for data that has no volume, such as Ceph's buckets.
-- `advice` turns the result into messages and remedies.
+- `advice` turns the questions of `model` into messages and remedies.
 """

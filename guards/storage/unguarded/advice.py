@@ -13,10 +13,9 @@ import json
 import shlex
 
 from guards.shared.remedies import Remedy, Risk, safe_remedy
-from guards.shared.storage import StorageKind
+from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.shared.text import printable
 from guards.storage.unguarded.drivers import DataLocation, Replicas
-from guards.storage.unguarded.instructions import entry_instruction, line_instruction, waiver_instruction
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
 
@@ -80,9 +79,9 @@ def question_remedies(question: StorageQuestion, policy: VolumePolicy, connect_c
             safe_remedy("bring back the Node or the pod of each such claim, or delete a claim whose data is gone")
         )
     if backend.storage_kind:
-        remedies.append(safe_remedy(entry_instruction(backend.storage_kind, backend.namespace)))
+        remedies.append(safe_remedy(_entry_instruction(backend.storage_kind, backend.namespace)))
     elif question.is_node_local and not (has_postgres_entry or question.is_retained):
-        add_entry = entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
+        add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
         remedies.append(safe_remedy(f"if they belong to CloudNativePG, {add_entry}"))
 
     if _can_be_external(question):
@@ -90,10 +89,10 @@ def question_remedies(question: StorageQuestion, policy: VolumePolicy, connect_c
     if not question.is_retained:
         remedies.append(_check_remedy(question, policy))
     if question.is_count_unknown:
-        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(Remedy(f"if each of them has several replicas, {waive}", loss=Risk.DATA))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
-        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
     remedies += [Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)]
     return tuple(remedies)
@@ -121,7 +120,7 @@ def local_volume_remedies(bound: BoundVolume, policy: VolumePolicy) -> tuple[Rem
     has_driver_check = any(line.check and line.driver == bound.backend.driver for line in policy.declarations)
     if has_driver_check and not bound.volume.is_retained:
         copies = "the application's own copies of every claim of its class"
-        add_line = line_instruction(bound.class_selector, "check: NAME")
+        add_line = _line_instruction(bound.class_selector, "check: NAME")
         remedies.append(safe_remedy(f"if your check NAME waits for {copies}, {add_line}"))
     return tuple(remedies)
 
@@ -143,7 +142,7 @@ def _can_be_external(question: StorageQuestion) -> bool:
 
 
 def _external_remedy(selector: VolumeSelector) -> Remedy:
-    return safe_remedy(f"if the data is outside the machines, {line_instruction(selector, 'data: external')}")
+    return safe_remedy(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
 
 
 def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
@@ -157,7 +156,7 @@ def _check_remedy(question: StorageQuestion, policy: VolumePolicy) -> Remedy:
         # Keep the placeholder: an existing check may watch the storage system, and so pass with a single replica.
         copies = f"the application's own copies of {_format_claim_count(question)}"
 
-    add_line = line_instruction(question.selector, f"check: {check_name}")
+    add_line = _line_instruction(question.selector, f"check: {check_name}")
     return safe_remedy(f"if your check {check_name} waits for {copies}, {add_line}")
 
 
@@ -168,15 +167,15 @@ def _data_loss_options(question: StorageQuestion) -> list[str]:
     without the claims that it gives up.
     """
     if not question.volumes:
-        waive = waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
+        waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         return [f"if it has no data on the machines that you need, {waive}"]
 
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
 
-    add_disposable_line = line_instruction(question.selector, "data: disposable")
+    add_disposable_line = _line_instruction(question.selector, "data: disposable")
     all_claims = f"{_format_claim_count(question)} ({_format_claim_names(question)})"
     return [
-        f"if one claim {condition}, {waiver_instruction(_single_claim_waiver(question))}",
+        f"if one claim {condition}, {_waiver_instruction(_single_claim_waiver(question))}",
         f"if {all_claims} and all future ones may be lost, {add_disposable_line}",
     ]
 
@@ -214,3 +213,27 @@ def _describe_selector(selector: VolumeSelector) -> str:
     if selector.storage_class is None:
         return f"driver {driver}"
     return f"driver {driver} without a StorageClass"
+
+
+def _waiver_instruction(waiver: str) -> str:
+    return f"add {waiver} to preconditions.waive"
+
+
+def _entry_instruction(kind: StorageKind, namespace: str) -> str:
+    """Return the instruction to add a `storage` entry for this system."""
+    namespace_field = "" if namespace == DEFAULT_NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
+    line = f"- {{kind: {kind}{namespace_field}, disks: wiped}}"
+    return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
+
+
+def _line_instruction(selector: VolumeSelector, answer: str) -> str:
+    """Return the instruction to add a line to `volumes`, with an `answer` such as `data: external`.
+
+    Names are quoted, because YAML would read `no` or `2024` as another type.
+    """
+    fields = []
+    if selector.driver is not None:
+        fields.append(f"driver: {json.dumps(selector.driver)}")
+    if selector.storage_class is not None:
+        fields.append(f"storageClass: {json.dumps(selector.storage_class)}")
+    return f"add `- {{{', '.join(fields)}, {answer}}}` to the cluster's `volumes`"

@@ -1,25 +1,38 @@
-"""Decide which bound volumes rollout.yaml does not account for, and whether they block a run. No I/O.
+"""Decide which data rollout.yaml does not account for, and whether that blocks a run. No I/O.
 
-A *declaration* is an item under `volumes` in rollout.yaml, such as `{driver: nfs, data: external}`. Volumes that lack
-one are grouped into *questions*, each of which the user can answer with one more declaration. A question either holds
-(blocks) the whole run or is a warning. A node-local volume, which has `node_names`, can also hold its own machine.
+A *declaration* is a line in rollout.yaml that selects volumes by driver, by StorageClass or by both:
+
+    volumes:
+      - {driver: nfs, data: external}
+      - {storageClass: scratch, data: disposable}
+      - {driver: io.openebs.csi-mayastor, check: mayastor}
+
+Volumes that lack one are grouped into *questions*, each of which the user can answer with one more declaration. A
+question either holds (blocks) the whole run or is a warning. A node-local volume, which has `node_names`, can also hold
+its own machine.
+
+Data need not have a volume. A Ceph that serves only buckets has no PersistentVolume, yet a rollout would wipe its
+disks. The user then gets a question about the system itself, and answers it with a `storage` entry or a declaration.
 """
 
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Collection, Iterable, Mapping, Set
 from dataclasses import replace
 from typing import NamedTuple
 
 from guards.shared.preconditions import is_waived
+from guards.shared.storage import StorageKind
 from guards.shared.volumes import Data, VolumeDeclaration
-from guards.storage.unguarded.declarations import (
-    deciding_selectors,
-    declaration_for,
-    is_unprotected_single_replica,
-    releases_its_machine,
+from guards.storage.unguarded.drivers import (
+    NFS_IN_CLUSTER,
+    CephLocations,
+    DataLocation,
+    Replicas,
+    StorageBackend,
+    identify_backend,
 )
-from guards.storage.unguarded.drivers import DataLocation, Replicas, StorageBackend
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion, UnguardedVolumes
-from guards.storage.unguarded.policy import VolumePolicy, VolumeSelector
+from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy, VolumeSelector
+from guards.storage.volumes import VolumeSource
 
 _EVERY_POOL = ""
 """The `pool` of a check that is not limited to one pool."""
@@ -48,8 +61,8 @@ def classify_volumes(volumes: Iterable[BoundVolume], policy: VolumePolicy, cover
     disposable = []
 
     for bound in candidates:
-        declaration = declaration_for(bound, declarations, policy)
-        if bound.node_names and not releases_its_machine(bound, declaration):
+        declaration = _declaration_for(bound, declarations, policy)
+        if bound.node_names and not _releases_its_machine(bound, declaration):
             holding_their_machine.append(bound)
         is_disposable = declaration is not None and declaration.data is Data.DISPOSABLE
         if policy.compares_workloads and bound.node_names and is_disposable and not bound.volume.is_retained:
@@ -116,7 +129,7 @@ def _needs_an_answer(bound: BoundVolume, declaration: VolumeDeclaration | None, 
             return False  # it is left over from an earlier machine, or holds the one that has lost its Node
     if declaration is None:
         return True
-    return is_unprotected_single_replica(bound, declaration) and not bound.is_on_existing_node
+    return _is_unprotected_single_replica(bound, declaration) and not bound.is_on_existing_node
 
 
 def _volumes_by_selector(
@@ -125,13 +138,13 @@ def _volumes_by_selector(
     """Return the volumes to which a declaration with each selector would apply."""
     volumes_by_selector: dict[VolumeSelector, list[BoundVolume]] = {}
     for bound in volumes:
-        for selector in deciding_selectors(bound, declarations):
+        for selector in _deciding_selectors(bound, declarations):
             volumes_by_selector.setdefault(selector, []).append(bound)
     return volumes_by_selector
 
 
 def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> _QuestionKey:
-    is_single_replica = is_unprotected_single_replica(bound, declaration)
+    is_single_replica = _is_unprotected_single_replica(bound, declaration)
     selector = bound.class_selector if is_single_replica else _proposed_selector(bound)
     return _QuestionKey(
         selector=selector,
@@ -176,3 +189,117 @@ def _group_backend(members: list[BoundVolume]) -> StorageBackend:
     if any(bound.backend.data_location is DataLocation.MACHINES for bound in members):
         return replace(members[0].backend, data_location=DataLocation.MACHINES)
     return members[0].backend
+
+
+def _declaration_for(
+    bound: BoundVolume, lines: Mapping[VolumeSelector, VolumeDeclaration], policy: VolumePolicy
+) -> VolumeDeclaration | None:
+    """Return the most specific line that selects the volume. None also if that line's check does not exist."""
+    matching_lines = [lines[selector] for selector in _matching_selectors(bound) if selector in lines]
+    if not matching_lines:
+        return None
+    line = matching_lines[0]
+    if line.data or line.check in policy.cluster_check_names:
+        return line
+    return None
+
+
+def _deciding_selectors(bound: BoundVolume, lines: Mapping[VolumeSelector, VolumeDeclaration]) -> list[VolumeSelector]:
+    """Return the selectors with which a line would apply to the volume, because no existing line is more specific."""
+    selectors = []
+    for selector in _matching_selectors(bound):
+        selectors.append(selector)
+        if selector in lines:
+            break
+    return selectors
+
+
+def _matching_selectors(bound: BoundVolume) -> list[VolumeSelector]:
+    """Return every selector that matches the volume, the most specific one first."""
+    # A volume of `nfs.csi.k8s.io` matches both that name and its backend's name, `nfs`. If the cluster itself serves
+    # the volume, it matches only NFS_IN_CLUSTER, so that a line about a file server does not cover it.
+    source_driver = bound.volume.source.driver
+    drivers = [bound.backend.driver]
+    if bound.backend.driver not in (NFS_IN_CLUSTER, source_driver):
+        drivers.insert(0, source_driver)
+
+    storage_class = bound.volume.storage_class
+    selectors = [VolumeSelector(driver, storage_class) for driver in drivers]
+    selectors.append(VolumeSelector(storage_class=storage_class))
+    selectors += [VolumeSelector(driver=driver) for driver in drivers]
+    return selectors
+
+
+def may_be_lost(bound: BoundVolume, policy: VolumePolicy) -> bool:
+    """Return whether the config file declares a node-local volume disposable, or waives its loss."""
+    declaration = _declaration_for(bound, policy.declarations_by_selector, policy)
+    if declaration and declaration.data:
+        return declaration.data is Data.DISPOSABLE  # external data outlives the machine, whatever is waived
+    return is_waived(policy.waivers, "local-volume", bound.key)
+
+
+def _releases_its_machine(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
+    """Return whether this line of `volumes` allows the machine that has a node-local volume to be removed."""
+    if declaration is None or _is_unprotected_single_replica(bound, declaration):
+        return False
+    if declaration.check and bound.volume.is_retained:
+        return False
+    if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:
+        return True
+    # A storage system may pin a volume that has one replica. It is healthy until its machine is wiped, so a line about
+    # the whole system does not cover that volume.
+    return not bound.backend.is_known_to_replicate
+
+
+def _is_unprotected_single_replica(bound: BoundVolume, declaration: VolumeDeclaration | None) -> bool:
+    """Return whether the volume may have a single replica, and only a check that cannot protect it.
+
+    A check for a whole driver passes until the replica is wiped. A line for the volume's StorageClass is trusted,
+    because with it the user states that the application keeps copies of its own. No application uses a retained volume.
+    """
+    if declaration is None or not declaration.check:
+        return False
+    has_one_replica = bound.replicas is not Replicas.SEVERAL or bound.backend.never_replicates
+    return has_one_replica and (declaration.storage_class is None or bound.volume.is_retained)
+
+
+def find_system_questions(
+    systems: Iterable[StorageBackend],
+    volumes: Collection[BoundVolume],
+    volume_questions: Iterable[StorageQuestion],
+    policy: VolumePolicy,
+) -> list[StorageQuestion]:
+    """Return the questions about these systems, which have no entry. `volume_questions` are those about the volumes."""
+    systems_in_question = set()
+    for question in volume_questions:
+        # A question about a system's volumes already proposes its entry, so a second question is not needed. One about
+        # node-local volumes does not count, because a run drops it unless their machines are to be replaced.
+        if not question.is_node_local and not is_waived(policy.waivers, UNGUARDED_RULE, question.waiver_name):
+            systems_in_question.add(question.backend.system_name)
+
+    questions = []
+    for backend in systems:
+        drivers = {bound.backend.driver for bound in volumes if bound.backend.system_name == backend.system_name}
+        if backend.system_name not in systems_in_question and not _is_answered(backend, drivers, policy):
+            questions.append(
+                StorageQuestion(selector=VolumeSelector(driver=backend.driver), backend=backend, volumes=())
+            )
+    return questions
+
+
+def _is_answered(backend: StorageBackend, drivers_in_use: Collection[str], policy: VolumePolicy) -> bool:
+    """Return whether the system's data is covered by a line of `volumes`, or by the questions about its volumes."""
+    # Ceph can also serve objects and other clusters, so giving up its volumes does not give up all its data.
+    has_only_volumes = backend.storage_kind is not StorageKind.ROOK
+    if has_only_volumes and drivers_in_use:
+        return True  # all its data is in volumes, which `decision` examines
+
+    for line in policy.declarations:
+        if not line.driver or line.storage_class is not None:
+            continue
+        line_backend = identify_backend(VolumeSource(driver=line.driver), frozenset(), CephLocations())
+        selects_system = line.driver in drivers_in_use or line_backend.system_name == backend.system_name
+        covers_all_data = line.check in policy.cluster_check_names or (has_only_volumes and line.data)
+        if selects_system and covers_all_data:
+            return True
+    return False

@@ -13,12 +13,12 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from guards.checks.linstor.declared import CSI_DRIVER as LINSTOR_DRIVER
-from guards.checks.linstor.declared import parse_storage_class
+from guards.checks.linstor.kubernetes_objects import CSI_DRIVER as LINSTOR_DRIVER
+from guards.checks.linstor.kubernetes_objects import parse_storage_class
 from guards.kube.fields import get_dict, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
-from guards.storage.external import EXTERNAL_DRIVERS
+from guards.storage.local_volumes import EXTERNAL_DRIVERS
 from guards.storage.volumes import Volume, VolumeSource, find_replica_count
 
 NFS = "nfs"

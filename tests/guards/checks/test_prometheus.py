@@ -7,7 +7,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from guards.checks.outcome import CheckState
-from guards.checks.prometheus_response import evaluate_response
+from guards.checks.prometheus import evaluate_response
 from guards.kube.api.transport import Response
 from guards.shared.check_specs import PrometheusCheck, decode_checks
 from tests.support.api.faulty import reply

@@ -21,7 +21,7 @@ from guards.kube.access import BOOTSTRAP_GROUP, INFRA_GROUP, Kind
 from guards.kube.errors import NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.probes import image_cache, images
+from guards.probes import images
 from guards.probes import successors as in_runs
 from guards.probes.context import ProbeContext, ProbeTools
 from guards.probes.prober import Prober
@@ -158,7 +158,7 @@ def talosctl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     program = written(tmp_path, {"talosctl": TALOSCTL}) / "talosctl"
     program.chmod(0o755)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, str(program))
-    monkeypatch.setattr(image_cache, "find_image_problem", look_up)
+    monkeypatch.setattr(images, "find_image_problem", look_up)
     return program
 
 
@@ -278,7 +278,7 @@ def test_config_files_of_the_recorded_releases_are_not_refused(
     def air_gapped(image: Image, _deadline: float) -> ImageProblem | None:
         return None if "installer" in image.display_name else ImageProblem(Status.UNKNOWN, "no response in time")
 
-    monkeypatch.setattr(image_cache, "find_image_problem", air_gapped)
+    monkeypatch.setattr(images, "find_image_problem", air_gapped)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, tool("talosctl"))
     recorded = json.loads(release.read_text())
     for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:

@@ -14,12 +14,12 @@ import pytest
 import yaml
 
 from ci.cluster.settings import pins
-from guards.judge.flags import table
+from guards.judge import flag_table
 from guards.talos.versions import MinorVersion, parse_minor_version
 from tests.support.export.fixtures import TOOLS
 
 pytestmark = pytest.mark.thorough
-COMPONENTS = tuple(table.REMOVED_FLAGS)
+COMPONENTS = tuple(flag_table.REMOVED_FLAGS)
 ADDED = {"WorkloadAwarePreemption": (1, 36), "PodGroupWorkloadExists": (1, 36)}
 """The removed names that are younger than the previous version of the lab."""
 HIDDEN = re.compile(r'Mark(?:Deprecated|Hidden)\("([-\w]+)"')
@@ -67,7 +67,7 @@ class Release:
         return f"unknown flag: --{flag}" not in text
 
     def with_gates(self, component: str, gates: Iterable[str], *more: str) -> str:
-        last = "--config=/dev/null/none" if component == table.KUBELET else "--version"
+        last = "--config=/dev/null/none" if component == flag_table.KUBELET else "--version"
         return output(self.folder / component, f"--feature-gates={','.join(sorted(gates))}", *more, last)
 
     def knows_gate(self, component: str, gate: str) -> bool:
@@ -77,7 +77,7 @@ class Release:
         """Return the values to which the API server has locked any of these gates."""
         found = {}
         for value in ("true", "false"):
-            text = self.with_gates(table.API_SERVER, (f"{each}={value}" for each in gates), *more)
+            text = self.with_gates(flag_table.API_SERVER, (f"{each}={value}" for each in gates), *more)
             if unknown := re.search(r"unrecognized feature gate: (\w+)", text):  # the source misnames a few
                 return self.locks(gates - {unknown[1]}, *more)
             found |= dict(re.findall(r"feature gate (\w+) to \w+, feature is locked to (\w+)", text))
@@ -89,8 +89,8 @@ class Release:
     def gates(self, go_module: GoModule) -> set[str]:
         """Return the gates of the source. The help omits those that are stable or deprecated."""
         file = self.source(go_module) / "test/compatibility_lifecycle/reference/versioned_feature_list.yaml"
-        names = self.mentioned(table.API_SERVER, (each["name"] for each in yaml.safe_load(file.read_text())))
-        return names | self.in_help(table.API_SERVER, r"\b([A-Z]\w+)=true\|false") - {"AllAlpha", "AllBeta"}
+        names = self.mentioned(flag_table.API_SERVER, (each["name"] for each in yaml.safe_load(file.read_text())))
+        return names | self.in_help(flag_table.API_SERVER, r"\b([A-Z]\w+)=true\|false") - {"AllAlpha", "AllBeta"}
 
     def hidden_flags(self, go_module: GoModule) -> set[str]:
         """Return the flags that the source keeps out of the help, of all components together."""
@@ -105,7 +105,7 @@ class Release:
 
 @pytest.fixture
 def current(tool: Callable[[str], str]) -> Release:
-    return Release(Path(tool(table.API_SERVER)).parent, pins()["K8S_VERSION"])
+    return Release(Path(tool(flag_table.API_SERVER)).parent, pins()["K8S_VERSION"])
 
 
 @pytest.fixture
@@ -122,69 +122,79 @@ def release(request: pytest.FixtureRequest) -> Release:
 
 
 def test_the_table_ends_with_the_version_that_the_lab_builds() -> None:
-    assert parse_minor_version(pins()["K8S_VERSION"]) == table.NEWEST
+    assert parse_minor_version(pins()["K8S_VERSION"]) == flag_table.NEWEST
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
 def test_a_flag_is_unknown_exactly_from_its_version_on(release: Release, component: str) -> None:
-    flags, listed = table.REMOVED_FLAGS[component], release.listed_flags(component)
+    flags, listed = flag_table.REMOVED_FLAGS[component], release.listed_flags(component)
     assert "feature-gates" in listed
     known = {each for each in release.mentioned(component, flags) if release.knows_flag(component, each)}
     assert known | (listed & flags.keys()) == flags.keys() - release.reached(flags)
 
 
 def test_a_gate_is_unknown_exactly_from_its_version_on(release: Release) -> None:
-    gates = table.REMOVED_GATES
-    known = {each for each in release.mentioned(table.API_SERVER, gates) if release.knows_gate(table.API_SERVER, each)}
+    gates = flag_table.REMOVED_GATES
+    known = {
+        each
+        for each in release.mentioned(flag_table.API_SERVER, gates)
+        if release.knows_gate(flag_table.API_SERVER, each)
+    }
     assert known == release.offers(gates)
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
 def test_each_component_refuses_a_gate_that_was_just_removed_or_locked(release: Release, component: str) -> None:
-    removed = min(name for name, since in table.REMOVED_GATES.items() if since == release.version)
+    removed = min(name for name, since in flag_table.REMOVED_GATES.items() if since == release.version)
     assert not release.knows_gate(component, removed)
-    name, value = min((name, value) for name, (since, value) in table.LOCKED_GATES.items() if since == release.version)
+    name, value = min(
+        (name, value) for name, (since, value) in flag_table.LOCKED_GATES.items() if since == release.version
+    )
     assert "is locked to" in release.with_gates(component, [f"{name}={not value}"])
     assert "is locked to" not in release.with_gates(component, [f"{name}={value}"])
 
 
 def locked_at(version: MinorVersion) -> dict[str, bool]:
-    return {name: value for name, (since, value) in table.LOCKED_GATES.items() if since <= version}
+    return {name: value for name, (since, value) in flag_table.LOCKED_GATES.items() if since <= version}
 
 
 def test_the_locked_gates_are_those_of_the_table(release: Release, go_module: GoModule) -> None:
-    removed = release.reached(table.REMOVED_GATES)
+    removed = release.reached(flag_table.REMOVED_GATES)
     expected = {name: value for name, value in locked_at(release.version).items() if name not in removed}
     assert release.locks(release.gates(go_module) | expected.keys()) == expected
 
 
 def test_emulation_lifts_new_locks_and_keeps_the_older_ones(release: Release) -> None:
     """It need not lift them all: Kubernetes may date a lock back."""
-    before, removed = (1, release.version[1] - 1), release.reached(table.REMOVED_GATES)
+    before, removed = (1, release.version[1] - 1), release.reached(flag_table.REMOVED_GATES)
     gates = locked_at(release.version).keys() - removed
     found = release.locks(gates, f"--emulated-version=1.{before[1]}")
     assert locked_at(before).keys() - removed <= found.keys() < gates
 
 
 def test_the_removed_admission_plugins_are_not_offered(release: Release) -> None:
-    words = release.in_help(table.API_SERVER, r"\b([A-Z]\w+)[,.]")
+    words = release.in_help(flag_table.API_SERVER, r"\b([A-Z]\w+)[,.]")
     assert "NodeRestriction" in words
-    assert words & table.REMOVED_PLUGINS.keys() == release.offers(table.REMOVED_PLUGINS)
+    assert words & flag_table.REMOVED_PLUGINS.keys() == release.offers(flag_table.REMOVED_PLUGINS)
 
 
 def test_no_gate_or_plugin_that_the_newest_version_lost_is_missing(
     previous: Release, current: Release, go_module: GoModule
 ) -> None:
     candidates = previous.gates(go_module) - current.gates(go_module)
-    lost = {each for each in candidates if previous.knows_gate(table.API_SERVER, each)}
-    lost -= {each for each in lost if current.knows_gate(table.API_SERVER, each)}
-    assert lost == current.reached(table.REMOVED_GATES) - previous.reached(table.REMOVED_GATES)
+    lost = {each for each in candidates if previous.knows_gate(flag_table.API_SERVER, each)}
+    lost -= {each for each in lost if current.knows_gate(flag_table.API_SERVER, each)}
+    assert lost == current.reached(flag_table.REMOVED_GATES) - previous.reached(flag_table.REMOVED_GATES)
     was, now = (
-        {name for line in each.in_help(table.API_SERVER, r"admission plugins: (.*?)\.") for name in line.split(", ")}
+        {
+            name
+            for line in each.in_help(flag_table.API_SERVER, r"admission plugins: (.*?)\.")
+            for name in line.split(", ")
+        }
         for each in (previous, current)
     )
     assert "NodeRestriction" in was
-    assert was - now <= table.REMOVED_PLUGINS.keys()
+    assert was - now <= flag_table.REMOVED_PLUGINS.keys()
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
@@ -198,5 +208,5 @@ def test_no_flag_that_the_newest_version_lost_is_missing(
     lost = {
         each for each in unlisted if not current.knows_flag(component, each) and previous.knows_flag(component, each)
     }
-    flags = table.REMOVED_FLAGS[component]
+    flags = flag_table.REMOVED_FLAGS[component]
     assert lost == current.reached(flags) - previous.reached(flags)

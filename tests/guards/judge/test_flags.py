@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.outcomes import Status
-from guards.judge.flags.table import NEWEST
+from guards.judge.flag_table import NEWEST
 from guards.judge.successor import Capabilities, Successor
 from guards.kube.access import BOOTSTRAP_GROUP, Kind
 from guards.kube.errors import Forbidden

@@ -10,7 +10,7 @@ from guards.core.outcomes import Status
 from guards.core.preconditions.images import Image
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities, Successor
-from guards.probes import image_cache
+from guards.probes import images
 from guards.probes.successors import IMAGE_RULES
 from tests.guards.judge.pools import installer, levels, part, successor, talos
 from tests.support.api.faulty import Faulty, reply
@@ -102,9 +102,9 @@ def test_a_kubelet_that_is_not_published_fails_but_an_unreachable_default_regist
 def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(image_cache, "LOOKUP_SECONDS", 2.0)
+    monkeypatch.setattr(images, "LOOKUP_SECONDS", 2.0)
     server.script = [server.hold, reply(404)]
-    lookups = image_cache.ImageLookups(live.ProbeContext(live.Stored([]), live.parameters(), live.snapshot()))
+    lookups = images.ImageLookups(live.ProbeContext(live.Stored([]), live.parameters(), live.snapshot()))
     problems = [
         lookups.find_problem(Image("a", (server.url,), is_access_optional=implied)) for implied in (True, False)
     ]

@@ -12,7 +12,7 @@ import urllib3
 
 from guards.core.outcomes import Status
 from guards.kube.ports import Object
-from guards.probes import image_cache
+from guards.probes import images
 from guards.probes.image_lookup import MAX_REDIRECTS
 from tests.support import registry
 from tests.support.api.faulty import Faulty, Reply, reply, reset
@@ -140,7 +140,7 @@ def test_image_is_looked_up_once_for_all_pools_and_cached_only_if_it_was_found(s
 def test_all_image_lookups_of_one_probe_share_a_single_time_limit(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(image_cache, "LOOKUP_SECONDS", 0.2)
+    monkeypatch.setattr(images, "LOOKUP_SECONDS", 0.2)
     server.script = [server.hold]
     assert statuses(metal3(f"{server.url}/os", f"{server.url}/sum")) == [UNKNOWN, UNKNOWN]
     assert "/sum" not in [each.path for each in server.seen]

@@ -20,9 +20,9 @@ from guards.shared.remedies import safe_remedy
 from guards.shared.storage import ACCESS_ARGUMENT, WORKFLOW_ENV_VAR, encode_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
-from guards.storage import pod, step_runner, trial
-from guards.storage.accounts import WorkloadClientFactory
+from guards.storage import pod, step_runner
 from guards.storage.profile import StepProfile, StorageProfile
+from guards.storage.step_runner import WorkloadClientFactory
 from guards.storage.steps import Refused, StepContext
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
@@ -68,8 +68,8 @@ def workload(tmp_path, monkeypatch):
     with closing(Workload(tmp_path)) as server:
         monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(step_runner, "load_storage_system", lambda entry: server.system)
-        monkeypatch.setattr(trial, "load_storage_profile", lambda entry: PROFILE)
-        monkeypatch.setattr(trial, "load_storage_system", lambda entry: server.system)
+        monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
+        monkeypatch.setattr(step_runner, "load_storage_system", lambda entry: server.system)
         yield server
 
 
@@ -184,7 +184,9 @@ def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
 @pytest.mark.parametrize(("count", "more"), [(30, []), (31, ["1 more Nodes were not read"])])
 def test_trial_reads_thirty_nodes(count, more):
     call = StepContext(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
-    lines = trial.describe_data_at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
+    lines = step_runner.describe_data_at_stake(
+        call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)]
+    )
     assert list(lines) == ["rook keeps nothing on the 30 Nodes that were read", *more]
 
 
@@ -198,7 +200,7 @@ def offline(tmp_path, monkeypatch):
     monkeypatch.setattr(WorkloadClientFactory, "open_client", Mock())
     monkeypatch.setattr(WorkloadClientFactory, "require_permissions", parts.require_permissions)
     monkeypatch.setattr(step_runner, "StepSequence", parts.sequence)
-    for module in (step_runner, trial):
+    for module in (step_runner, step_runner):
         monkeypatch.setattr(module, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(module, "require_read_only", Mock())
     encoded = base64.b64encode(
@@ -262,7 +264,7 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
 
 
 def test_trial_without_nodes_has_no_result():
-    assert trial.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(hook_inputs={}), print) == ""
+    assert step_runner.run_storage_trial(WIPED, Phase.AFTER_MACHINE, Mock(hook_inputs={}), print) == ""
 
 
 RUN = HolderIdentity("argo", "run", "uid")

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome
-from guards.checks.prometheus_response import evaluate_response
+from guards.checks.prometheus import evaluate_response
 from guards.core.verdict import Result
 from guards.kube.api.transport import Response
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks

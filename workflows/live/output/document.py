@@ -12,7 +12,7 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.request_record import Origin
 from guards.kube.fields import get_label
 from guards.parameters import Scope
-from guards.probes.hosts import INVENTORY_READERS
+from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.storage import parse_storage
 from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.live.base_document import Document

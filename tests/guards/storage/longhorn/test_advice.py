@@ -5,8 +5,7 @@ import pytest
 from guards.shared.storage import Disks
 from guards.storage.copies import HostWipe, find_wipe_losses
 from guards.storage.longhorn import changes, steps
-from guards.storage.longhorn.objects import parse_replica
-from guards.storage.longhorn.reading import SETTING
+from guards.storage.longhorn.reading import SETTING, parse_replica
 from tests.guards.storage.longhorn.world import DEFAULT, EARLIER, FAST, NAMESPACE, World
 from tests.support.golden_cases import assert_golden
 

@@ -29,9 +29,9 @@ from guards.kube.ports import Object
 from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
+from guards.storage.executor import RETRY_PAUSE_SECONDS
 from guards.storage.pod import StepPod
 from guards.storage.profile import load_storage_profile
-from guards.storage.retry import RETRY_PAUSE_SECONDS
 from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSD_SELECTOR, OsdDeployment, parse_osd_deployment
 from guards.storage.rook.toolbox import Toolbox, open_toolbox
 from guards.storage.steps import StepContext

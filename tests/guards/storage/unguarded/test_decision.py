@@ -10,7 +10,7 @@ from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.volumes import Data, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.declarations import may_be_lost
+from guards.storage.unguarded.decision import may_be_lost
 from guards.storage.unguarded.drivers import DataLocation
 from guards.storage.unguarded.model import UnguardedVolumes
 from guards.storage.unguarded.policy import VolumePolicy

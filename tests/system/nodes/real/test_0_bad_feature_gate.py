@@ -8,12 +8,12 @@ import pytest
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import pins
-from guards.judge.flags import table
+from guards.judge import flag_table
 from tests.system.nodes.lab import Kubectl, Lab, holds, wait_for
 
 pytestmark = pytest.mark.nodes
 OLD, NEW = pins()["K8S_PREVIOUS_VERSION"], pins()["K8S_VERSION"]
-GATE = min(name for name, since in table.REMOVED_GATES.items() if since == table.NEWEST)
+GATE = min(name for name, since in flag_table.REMOVED_GATES.items() if since == flag_table.NEWEST)
 HELD = 20
 """Seconds for which the machines are watched after the refusal. The controller retries its removal meanwhile."""
 

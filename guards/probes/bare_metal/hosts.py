@@ -18,10 +18,10 @@ from guards.core.preconditions.hosts import Inventory
 from guards.kube.access import INFRA_GROUP
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.ports import Object
-from guards.probes import metal3, sidero
+from guards.probes.bare_metal import metal3, sidero
+from guards.probes.bare_metal.rebootable import allow_rebootable_hosts
+from guards.probes.bare_metal.sidero_servers import BOOT_SERVICE_SELECTOR, boot_service_nodes
 from guards.probes.context import ProbeContext
-from guards.probes.rebootable import allow_rebootable_hosts
-from guards.probes.sidero_servers import BOOT_SERVICE_SELECTOR, boot_service_nodes
 from guards.shared.remedies import inspection_remedy, safe_remedy
 from guards.shared.text import printable
 
