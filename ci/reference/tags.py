@@ -10,8 +10,8 @@ import yaml
 from ci.reference.commands import anchor, table
 from guards.shared import rules
 from workflows.doctor.catalogue import CHECKS
-from workflows.plan import protection
-from workflows.verify import findings
+from workflows.gitops import findings
+from workflows.gitops.notices import protection
 
 HERE = Path(__file__).parent
 

@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.model import ClusterFacts, Snapshot
 from guards.parameters import Parameters, Scope
+from workflows.gitops.changes.model import PoolChange
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
-from workflows.plan.commit import PoolChange
 from workflows.plan.preview import RunPreview
 
 if TYPE_CHECKING:
-    from workflows.plan.changes import ClusterKey
-    from workflows.plan.range_analysis import RangeAnalysis
+    from workflows.gitops.changes.replacements import ClusterKey
+    from workflows.gitops.range_analysis import RangeAnalysis
 
 T = TypeVar("T")
 
@@ -56,7 +56,9 @@ def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot:
 
 def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight, ...]:
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
-    from workflows.plan import protection  # it imports the readers of git trees, which a plain `plan` does not need
+    from workflows.gitops.notices import (
+        protection,  # it imports the readers of git trees, which a plain `plan` does not need
+    )
 
     reductions = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
     return protection.with_live_protection_notices(snapshot, reductions, analysis.notices)

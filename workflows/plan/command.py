@@ -30,10 +30,10 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import passed_flags, unused_flag_warnings
 
 if TYPE_CHECKING:
+    from workflows.gitops.range_analysis import RangeAnalysis
     from workflows.live.insight import Insight
     from workflows.plan.model import Commits, Plan
     from workflows.plan.preview import RunPreview
-    from workflows.plan.range_analysis import RangeAnalysis
 
 _MAX_NOTE_CHARACTERS = 900
 
@@ -81,8 +81,7 @@ def plan(  # noqa: PLR0913
 
     Read-only. With --git it reads only files, unless you also pass --context or --kubeconfig.
     """
-    from workflows.plan.document import of_files
-    from workflows.plan.live_plan import build_live_plan
+    from workflows.plan.document import build_live_plan, of_files
 
     analysis = None
     if git:
@@ -117,10 +116,10 @@ def _needs_git_error(flag: str, example: str) -> CommandError:
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
-    from workflows.plan.files import NoPoolsError, analyze_git_range
-    from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.verify.git import CommitUnavailable
-    from workflows.verify.settings import BadSettings
+    from workflows.gitops.range_analysis import NoPoolsError, analyze_git_range
+    from workflows.gitops.repository.git import CommitUnavailable
+    from workflows.gitops.repository.settings import BadSettings
+    from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.yamls.reading import YamlLimitExceeded
 
     try:

@@ -8,10 +8,10 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding, Result
 from guards.shared.durations import parse_duration
 from guards.shared.naming import RUN_DEADLINE
+from workflows.gitops.changes.model import PoolChange, PoolReduction
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight
 from workflows.live.situation import Situation
-from workflows.plan.commit import PoolChange, PoolReduction
 
 _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 

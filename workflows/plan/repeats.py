@@ -3,10 +3,10 @@
 from collections.abc import Iterator, Sequence
 
 from guards.core.wording import format_count, join_truncated
+from workflows.gitops.findings import RULES
+from workflows.gitops.objects import group_pairs
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.plan.model import Commits, Plan
-from workflows.verify.findings import RULES
-from workflows.verify.objects import group_pairs
 
 MAX_FINDINGS = 4
 """The number of findings up to which all are shown."""

@@ -1,4 +1,4 @@
 """The `verify` command: check that a GitOps repository's manifests allow a rollout without a spare machine.
 
-The package reads the files with their line numbers, builds kustomizations, evaluates the rules and prints the findings.
+`command` has the flags and exit codes, and `render` the output. `workflows.gitops.verification` does the work.
 """

@@ -10,16 +10,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
+from workflows.terminal import shell
 from workflows.terminal.console import handle_command_errors, print_message
 from workflows.terminal.options import HelmOption, find_helm
 from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
-from workflows.verify import shell
 from workflows.verify.form import ReportFormat
 
 if TYPE_CHECKING:
-    from workflows.verify.judge import VerifyOptions
-    from workflows.verify.report import VerifyReport
+    from workflows.gitops.verification import VerifyOptions, VerifyReport
 
 EXAMPLES = """\b
 examples:
@@ -53,9 +52,9 @@ def verify(
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
-    from workflows.verify.deadline import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.verify.judge import VerifyOptions, verify_folder
-    from workflows.verify.settings import BadSettings
+    from workflows.gitops.repository.settings import BadSettings
+    from workflows.gitops.verification import VerifyOptions, verify_folder
+    from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.yamls.reading import YamlLimitExceeded
 
     folder, selected_files = _folder_and_files(paths)
@@ -109,7 +108,7 @@ def _print_and_exit(
 
     The command fails if the report has errors, or if the requested files or changes could not be verified.
     """
-    from workflows.verify.findings import Severity
+    from workflows.gitops.findings import Severity
     from workflows.verify.render import format_summary, render_report
 
     quoted_folder = shell.quote_path(folder)
@@ -140,7 +139,7 @@ def _print_and_exit(
 def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import join_truncated
-    from workflows.verify.settings import SETTINGS_FILE
+    from workflows.gitops.repository.settings import SETTINGS_FILE
 
     if not report.file_count and report.excluded_file_count:
         text = (

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from guards.core.wording import format_count
-from workflows.verify.findings import RULES, Severity, VerifyFinding
+from workflows.gitops.findings import RULES, Severity, VerifyFinding
+from workflows.terminal.shell import escape_unprintable
 from workflows.verify.form import ReportFormat
-from workflows.verify.shell import escape_unprintable
 
 if TYPE_CHECKING:
-    from workflows.verify.report import VerifyReport
+    from workflows.gitops.verification import VerifyReport
 
 LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"

@@ -16,7 +16,7 @@ from ci.cluster.processes import pause, say
 from ci.cluster.record import PROGRAMS
 from ci.cluster.settings import ROOT, ClusterError, pins
 
-TARGET = ROOT / "tests" / "workflows" / "plan" / "recorded"
+TARGET = ROOT / "tests" / "workflows" / "gitops" / "edits" / "recorded"
 _DEPTHS = {"KubeadmConfigTemplate": 5, "KubeadmControlPlaneTemplate": 5}
 """The longest path to edit in templates whose deeper fields are those of KubeadmControlPlane."""
 _OTHER_VERSION = {"v1beta1": "v1beta2", "v1beta2": "v1beta1"}

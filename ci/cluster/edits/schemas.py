@@ -8,7 +8,7 @@ from ci.cluster import kube
 from ci.cluster.edits.values import Schema
 from ci.cluster.settings import ROOT
 
-TARGET = ROOT / "workflows" / "verify" / "edits" / "schemas.json"
+TARGET = ROOT / "workflows" / "gitops" / "edits" / "schemas.json"
 KINDS = {
     "KubeadmControlPlane": "controlplane",
     "KubeadmControlPlaneTemplate": "controlplane",

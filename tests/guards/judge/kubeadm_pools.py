@@ -11,7 +11,7 @@ from guards.kube.access import BOOTSTRAP_GROUP, CAPI_GROUP, CONTROL_PLANE_GROUP,
 from guards.kube.ports import Object
 from tests.guards.judge.pools import part, successor
 from tests.support.verify.trees import committed, written
-from workflows.plan.files import analyze_git_range
+from workflows.gitops.range_analysis import analyze_git_range
 
 
 def arguments(flags: Mapping[str, str]) -> list[dict[str, str]]:

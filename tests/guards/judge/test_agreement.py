@@ -36,10 +36,10 @@ from tests.support.talos.samples import DISK
 from tests.support.verify.trees import committed, report, written
 from workflows.exporter import export, patch_checks
 from workflows.exporter.patch_checks import check_patches
+from workflows.gitops.range_analysis import analyze_git_range
+from workflows.gitops.rules import successors as in_verify
 from workflows.manifests import cluster as manifests
-from workflows.plan.files import analyze_git_range
 from workflows.site import Site, SiteError
-from workflows.verify.rules import successor_findings as in_verify
 
 IDS = {name for each in rules.RULES for name in (each.precondition_id, each.verify_id)} - {""}
 FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}

@@ -20,7 +20,7 @@ from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll
 from tests.support.gate.preconditions import permitted
 from tests.support.storage.cloudnativepg import KEPT, VOLUMES, World, on, serve
-from workflows.plan.precondition_notices import unmet_precondition_notices
+from workflows.plan.preconditions import unmet_precondition_notices
 
 RULE = "unguarded-volume"
 LONGHORN, LINSTOR, ROOK = "driver.longhorn.io", "linstor.csi.linbit.com", "rook-ceph.rbd.csi.ceph.com"

@@ -25,7 +25,7 @@ from tests.support.gate.preconditions import permitted, with_results
 from tests.support.probes.workers import Stored, stored
 from tests.support.storage.cloudnativepg import KEPT, World, on, ready, serve
 from workflows.live.insight import Level
-from workflows.plan.precondition_notices import unmet_precondition_notices
+from workflows.plan.preconditions import unmet_precondition_notices
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]

@@ -11,7 +11,7 @@ from ci.reference.tags import registered_tags, rule_reference
 from guards.shared import rules
 from tests.meta.docs.test_docs import ROOT
 from workflows.doctor.catalogue import CHECKS
-from workflows.verify import findings
+from workflows.gitops import findings
 
 pytestmark = pytest.mark.thorough
 

@@ -15,7 +15,11 @@ def test_every_module_and_test_path_in_the_mutation_testing_config_exists() -> N
     assert missing == []
 
 
-@pytest.mark.parametrize("package", ["guards", "workflows/verify"])
+GITOPS_FOLDERS = ("repository", "kustomize", "appliers", "edits", "clusters", "rules")
+COVERED_PACKAGES = ["guards", "workflows/verify", *(f"workflows/gitops/{folder}" for folder in GITOPS_FOLDERS)]
+
+
+@pytest.mark.parametrize("package", COVERED_PACKAGES)
 def test_every_module_with_logic_is_listed_for_mutation_testing(package: str) -> None:
     """Check that modules.toml lists every module with logic, except generated ones and the simulator, which the tests
     use as their reference.

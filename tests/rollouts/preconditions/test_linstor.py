@@ -23,7 +23,7 @@ from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, Poo
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan
 from workflows.site.storage_levels import storage_entry_checks
 
 pytestmark = pytest.mark.thorough

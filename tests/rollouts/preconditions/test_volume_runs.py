@@ -19,7 +19,7 @@ from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 from workflows.live.mode import DetectedMode
 from workflows.live.notices.holds import build_wait_warning
 from workflows.plan.ahead import preview_run
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan
 
 pytestmark = pytest.mark.thorough
 

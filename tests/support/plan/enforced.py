@@ -8,10 +8,9 @@ from tests.support.checks.config import METAL
 from tests.support.cli.fixtures import ROOT
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, written
 from workflows import template
+from workflows.gitops.range_analysis import RangeAnalysis, analyze_git_range
 from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import analyze_git_range
-from workflows.plan.range_analysis import RangeAnalysis
 from workflows.site import load
 
 SITE = load(ROOT / "tests/support/defaults/rollout.yaml")

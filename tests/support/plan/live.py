@@ -6,7 +6,7 @@ from tests.support.probes.served import Probing
 from tests.support.status.world import Person, parameters, reader
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan
 from workflows.plan.model import Plan
 
 

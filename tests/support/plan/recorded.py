@@ -6,13 +6,13 @@ from functools import cache
 from pathlib import Path
 
 from ci.cluster.edits.generate import Edit
+from workflows.gitops.accounting.model import GitRange
+from workflows.gitops.loading import load_tree
+from workflows.gitops.range_analysis import analyze_range
+from workflows.gitops.repository.documents import DocumentCache
 from workflows.live.insight import Level
-from workflows.plan.accounting.model import GitRange
-from workflows.plan.files import analyze_range
-from workflows.verify.loading import load_tree
-from workflows.verify.sources import DocumentCache
 
-FOLDER = Path(__file__).parents[2] / "workflows" / "plan" / "recorded"
+FOLDER = Path(__file__).parents[2] / "workflows" / "gitops" / "edits" / "recorded"
 FILES = sorted(str(each.relative_to(FOLDER)) for each in FOLDER.glob("*/*.jsonl"))
 REJECTIONS = ("malformed", "immutable")
 

@@ -4,10 +4,9 @@ from pathlib import Path
 
 from tests.support.verify.pruning import FLUX
 from tests.support.verify.trees import CLUSTER, committed, written
+from workflows.gitops.range_analysis import RangeAnalysis, analyze_git_range
 from workflows.plan.document import Commits, Plan
-from workflows.plan.files import analyze_git_range
 from workflows.plan.markdown import render_markdown
-from workflows.plan.range_analysis import RangeAnalysis
 from workflows.plan.screen import list_cluster_plans, render_plan
 
 Manifests = dict[str, str]

@@ -7,16 +7,15 @@ from pathlib import Path
 import yaml
 
 from tests.support.verify.layout import FOLDER
-from workflows.verify.files import Worktree
-from workflows.verify.findings import RULES, VerifyFinding
-from workflows.verify.judge import VerifyOptions, verify_folder
-from workflows.verify.kustomize.build import Build
-from workflows.verify.kustomize.builder import KustomizeBuilder
-from workflows.verify.loading import load_tree
-from workflows.verify.report import VerifyReport
-from workflows.verify.rule_sets import CHANGE_RULES, Rule
-from workflows.verify.sources import DocumentCache
-from workflows.verify.tree import Tree
+from workflows.gitops.findings import RULES, VerifyFinding
+from workflows.gitops.kustomize.build import Build
+from workflows.gitops.kustomize.builder import KustomizeBuilder
+from workflows.gitops.loading import load_tree
+from workflows.gitops.repository.documents import DocumentCache
+from workflows.gitops.repository.files import Worktree
+from workflows.gitops.rules.rule_sets import CHANGE_RULES, Rule
+from workflows.gitops.tree import Tree
+from workflows.gitops.verification import VerifyOptions, VerifyReport, verify_folder
 from workflows.yamls.located import SourceLocation
 
 Said = set[tuple[str, str]]

@@ -33,7 +33,7 @@ sys.modules.update(dict.fromkeys(("fcntl", "grp", "pwd", "resource")))
 
 from workflows.cli import app
 from workflows.terminal.person import whoami
-from workflows.verify import deadline
+from workflows.terminal import resource_limits as deadline
 
 deadline.STATM_PATH = deadline.STATM_PATH.with_name("absent")
 for line in sys.argv[1:]:

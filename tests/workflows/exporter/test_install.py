@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.export.examples import EXAMPLES
 from tests.support.verify.trees import report
-from workflows.verify.files import Worktree
-from workflows.verify.loading import load_tree
-from workflows.verify.sources import DocumentCache
-from workflows.verify.tree import Tree
+from workflows.gitops.loading import load_tree
+from workflows.gitops.repository.documents import DocumentCache
+from workflows.gitops.repository.files import Worktree
+from workflows.gitops.tree import Tree
 
 pytestmark = pytest.mark.thorough
 

@@ -20,7 +20,7 @@ from tests.support.talos.pki import NOW
 from tests.workflows.plan.test_screens import next_roll
 from workflows.plan.ahead import preview_run, read_certificate_expiry
 from workflows.plan.concerns import collect_plan_notices
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan
 from workflows.plan.preview import RunPreview
 
 

@@ -16,8 +16,7 @@ from workflows import template
 from workflows.live.mode import DetectedMode
 from workflows.live.progress import PoolTimings, Source, estimate_time_left
 from workflows.plan.ahead import preview_run
-from workflows.plan.document import of_files
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan, of_files
 from workflows.plan.markdown import render_markdown
 
 WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"

@@ -11,7 +11,7 @@ from tests.support.core.builders import CP, LONG_AGO, deleting, down, old, pool,
 from tests.support.core.builders import WORKERS as WORKER_SCOPE
 from tests.support.kube.recorded import make_poll
 from tests.support.status.world import poller, world
-from workflows.plan.order import is_order_predictable
+from workflows.plan.document import is_order_predictable
 
 DAY = timedelta(days=1)
 

@@ -16,7 +16,7 @@ from tests.support.status.ended import ended
 from tests.support.status.screens import watched
 from tests.support.status.world import Person, parameters, reader, world
 from workflows.plan.ahead import preview_run
-from workflows.plan.live_plan import build_live_plan
+from workflows.plan.document import build_live_plan
 from workflows.plan.markdown import render_markdown
 from workflows.plan.model import Plan
 from workflows.plan.screen import render_plan

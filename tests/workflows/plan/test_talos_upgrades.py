@@ -15,11 +15,10 @@ from guards.simulator.wire import pools as wire_pools
 from tests.support.plan.live import Live
 from tests.support.status.world import parameters, reader
 from tests.support.verify.trees import committed, written
+from workflows.gitops.range_analysis import RangeAnalysis, analyze_git_range
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
-from workflows.plan.files import analyze_git_range
-from workflows.plan.live_plan import build_live_plan
-from workflows.plan.range_analysis import RangeAnalysis
+from workflows.plan.document import build_live_plan
 
 pytestmark = pytest.mark.thorough
 OLD, NEW = "v1.13.9", "v1.14.0"

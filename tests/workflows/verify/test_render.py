@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from workflows.verify.findings import RULES, Severity, VerifyFinding, make_error, make_warning
+from workflows.gitops.findings import RULES, Severity, VerifyFinding, make_error, make_warning
+from workflows.gitops.verification import VerifyReport
 from workflows.verify.form import ReportFormat
 from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
-from workflows.verify.report import VerifyReport
 from workflows.yamls.located import SourceLocation
 
 WRONG = make_error(

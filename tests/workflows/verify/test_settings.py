@@ -8,8 +8,8 @@ from typer.testing import CliRunner
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, said, written
 from workflows.cli import app
-from workflows.verify.files import Worktree
-from workflows.verify.settings import read_settings
+from workflows.gitops.repository.files import Worktree
+from workflows.gitops.repository.settings import read_settings
 
 BROKEN = CLUSTER.replace("homelab", "sample").replace("replicas: 3\n  version", "replicas: 1\n  version")
 FILE = ".capi-rollout-verify.yaml"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from workflows.verify import shell
+from workflows.terminal import shell
 
 
 @pytest.mark.parametrize(

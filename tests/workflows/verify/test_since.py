@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, changes, committed, git, report, said, written
 from workflows.cli import app
-from workflows.verify import sources
-from workflows.verify.git import Repository
+from workflows.gitops.repository import documents
+from workflows.gitops.repository.git import Repository
 
 
 def run(folder: Path, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> Result:
@@ -138,13 +138,13 @@ def test_a_file_that_did_not_change_is_parsed_once(tmp_path: Path, monkeypatch: 
     committed(written(tmp_path, KUSTOMIZED | {f"apps/{number}.yaml": f"a: {number}\n" for number in range(20)}))
     written(tmp_path, {"apps/3.yaml": "a: new\n"})
     parsed: list[str] = []
-    real = sources.parse_documents
+    real = documents.parse_documents
 
     def counted(text: str, path: str, *more: Any) -> object:
         parsed.append(path)
         return real(text, path, *more)
 
-    monkeypatch.setattr(sources, "parse_documents", counted)
+    monkeypatch.setattr(documents, "parse_documents", counted)
     report(tmp_path)
     assert len([path for path in parsed if path.endswith("apps/3.yaml")]) == 2
     assert (

@@ -17,13 +17,13 @@ from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.gitops.objects import AUTOSCALER_PREFIX
 from workflows.holding.deployments import read_flag, read_service_account
 from workflows.holding.evidence import EXPORT_HINT
 from workflows.live.gate import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
-from workflows.verify.objects import AUTOSCALER_PREFIX
 
 EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
 

@@ -11,9 +11,8 @@ from hypothesis import strategies as st
 from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
 from guards.kube.capi.templates import parse_machine_template, read_source_template, template_differences
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
-from workflows.verify.edits.consequences import Effect
-from workflows.verify.edits.effect import predict_consequences
-from workflows.verify.objects import Object
+from workflows.gitops.edits.effect import Effect, predict_consequences
+from workflows.gitops.objects import Object
 from workflows.yamls.reading import parse_documents
 
 BASE = {"generateType": "controlplane"}

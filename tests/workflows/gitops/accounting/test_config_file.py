@@ -1,0 +1,90 @@
+"""A change of rollout.yaml counts only once it is exported, and `plan --git` says when it was not."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.cli.fixtures import ROOT
+from tests.support.verify.trees import committed, written
+from workflows.exporter import export
+from workflows.gitops.range_analysis import analyze_git_range
+from workflows.plan.document import Commits, of_files
+
+pytestmark = pytest.mark.thorough
+
+PATCH = '- machine:\n              sysctls:\n                vm.nr_hugepages: "1024"'
+CONFIG = (ROOT / "tests/support/defaults/rollout.yaml").read_text().replace(PATCH, "- file: patches/pages.yaml")
+FILES = {"rollout.yaml": CONFIG, "patches/pages.yaml": "machine: {sysctls: {vm.nr_hugepages: '1024'}}\n"}
+EDITS = {
+    "version": ("rollout.yaml", "version: v1.36.1", "version: v1.36.2"),
+    "size": ("rollout.yaml", "replicas: 4", "replicas: 3"),
+    "name": ("rollout.yaml", "- name: homelab-workers", "- name: general"),
+    "template": ("rollout.yaml", "machineTemplate: homelab-workers", "machineTemplate: homelab-control-plane"),
+    "patch": ("rollout.yaml", "v1.13.9", "v1.13.8"),
+    "patch file": ("patches/pages.yaml", "1024", "2048"),
+}
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    export(written(tmp_path, FILES) / "rollout.yaml", tmp_path)
+    return committed(tmp_path)
+
+
+def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = False) -> Commits:
+    text = (folder / path).read_text()
+    assert old in text
+    written(folder, {path: text.replace(old, new)})
+    if exported:
+        export(folder / "rollout.yaml", folder)
+    return of_files(analyze_git_range(str(folder), "HEAD"))
+
+
+@pytest.mark.parametrize("case", EDITS)
+def test_setting_of_machines_is_unread_until_it_is_exported(case: str, folder: Path) -> None:
+    found = planned(folder, *EDITS[case])
+    assert (found.unread, [each.status for each in found.files]) == ((f"{folder}/rollout.yaml",), ["unread"])
+    assert [each.commands[0].split()[1] for each in found.insights] == ["export"]
+    export(folder / "rollout.yaml", folder)
+    found = of_files(analyze_git_range(str(folder), "HEAD"))
+    assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
+
+
+def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
+    assert planned(folder, "rollout.yaml", "replicas: 4", "replicas: 5", exported=True).unread == ()
+    assert planned(folder, *EDITS["version"]).unread
+
+
+@pytest.mark.parametrize(("exported", "rules"), [(False, ["unread"]), (True, [])])
+def test_setting_of_runs_replaces_no_machine(exported: bool, rules: list[str], folder: Path) -> None:
+    found = planned(folder, "rollout.yaml", "monitoring: false", "monitoring: true", exported=exported)
+    assert (found.unread, found.clusters, [each.rule for each in found.insights]) == ((), (), rules)
+
+
+def test_range_that_removes_or_installs_the_gate_says_so(folder: Path) -> None:
+    removed = planned(folder, "rollout.yaml", "enforce: true", "enforce: false", exported=True)
+    assert removed.unread == ("the gate of homelab",)
+    installed = planned(committed(folder), "rollout.yaml", "enforce: false", "enforce: true", exported=True)
+    assert (installed.unread, [each.rule for each in installed.insights]) == ((), ["gate"])
+
+
+BREAKING_EDITS = {
+    "imgae: unknown key": ("rollout.yaml", "\nimage:", "\nimgae:"),
+    "not YAML": ("rollout.yaml", "enforce: true", "enforce: [true"),
+    "expected a mapping": ("rollout.yaml", CONFIG, "some words"),
+    "0 documents": ("rollout.yaml", CONFIG, ""),
+    "the patch is empty": ("patches/pages.yaml", FILES["patches/pages.yaml"], ""),
+}
+
+
+@pytest.mark.parametrize("cause", BREAKING_EDITS)
+def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
+    plan = planned(folder, *BREAKING_EDITS[cause])
+    assert plan.unread == (f"{folder}/rollout.yaml",)
+    assert [file.status for file in plan.files] == ["unread"]
+    (insight,) = plan.insights
+    assert cause in insight.what
+
+    # A range of commits is judged by its own files, whatever is on the disk.
+    written(committed(folder), FILES)
+    assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].what

@@ -1,0 +1,208 @@
+"""Account for a change of `rollout.yaml` and of the files that it names, which counts only once it is exported.
+
+The config file is compared as plain YAML, because its earlier version need not load.
+
+Somebody may raise a version in the config file and forget to run `export`. That commit replaces no machine, but the
+next export does, perhaps in an unrelated pull request. So each changed setting is compared with its exported manifest.
+
+Each side is compared only with its own earlier version, so the two need not have the same format. For example, if a
+commit changes a pool's `replicas` in `rollout.yaml` but not in its manifest, the pool's size was not exported.
+"""
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from workflows.gitops.accounting.fields import has_same_content, plain_value_at, walk_leaves
+from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange
+from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, list_references
+from workflows.gitops.findings import Severity, VerifyFinding, make_warning
+from workflows.gitops.objects import Object
+from workflows.gitops.repository.config_files import CONFIG_FILE, export_command, is_generated
+from workflows.gitops.rules.config_file import find_load_problems
+from workflows.gitops.tree import Tree
+from workflows.yamls.located import SourceLocation, YamlNode
+
+
+def classify_config_files(git_range: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:
+    """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
+    documents = *git_range.after.documents, *git_range.before.documents
+    config_paths = {document.place.path for document in documents if _is_config(document)}
+    for path in sorted(config_paths):
+        yield from _classify_config_file(git_range, path)
+
+
+def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassification | Doubt | VerifyFinding]:
+    config = _read_config(git_range.after, path)
+    old_config = _read_config(git_range.before, path)
+    changed_inputs = git_range.filter_changed_paths([path, *_referenced_files(config), *_referenced_files(old_config)])
+    if not changed_inputs:
+        return
+
+    if load_problems := find_load_problems(git_range.after, path):
+        for file in changed_inputs:
+            yield FileClassification(file, FileStatus.UNREAD, "an input of `export`")
+        for problem in load_problems:
+            yield Doubt(
+                subject_name=path,
+                location=problem.place,
+                message=problem.description,
+                changed_files=changed_inputs,
+                is_always_reported=True,
+                finding=replace(problem, severity=Severity.WARNING),
+            )
+        return
+    # If either version cannot be parsed, the file gets no status here, so the caller reports it as unread.
+    if any(path in tree.document_cache.findings_by_path for tree in git_range.trees):
+        return
+
+    for file in changed_inputs:
+        yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
+
+    if machine_setting := _find_unexported_setting(git_range, config, old_config):
+        message = (
+            f"{machine_setting} has changed, but the exported manifests have not; "
+            "exporting it may replace or delete machines"
+        )
+        finding = make_warning("unread", path, config.place, message, next=export_command(path))
+        yield Doubt(
+            subject_name=path,
+            location=config.place,
+            message=message,
+            changed_files=changed_inputs,
+            is_always_reported=True,
+            finding=finding,
+        )
+    elif not has_same_content(config, old_config):  # any other setting replaces no machine, so only warn
+        is_exported = any(is_generated(git_range.after.document_cache, file) for file in git_range.changed_files)
+        if not is_exported:
+            message = "has changed, but the exported manifests have not"
+            yield make_warning("unread", path, config.place, message, next=export_command(path))
+
+
+def _read_config(tree: Tree, path: str) -> YamlNode:
+    """Return the parsed config file, or an empty mapping if this commit does not have it."""
+    documents = tree.document_cache.read_documents(path)
+    return documents[0] if documents else YamlNode({}, SourceLocation(path, 1))
+
+
+def _is_config(document: YamlNode) -> bool:
+    """Return whether a YAML document is a config file of this tool.
+
+    A chart's values can have a `clusters` list too. So a file that is not named `rollout.yaml` counts only if one of
+    its clusters has `infrastructure.machines`.
+    """
+    if document.at("kind"):  # a Kubernetes manifest
+        return False
+    clusters = document.items("clusters")
+    if os.path.basename(document.place.path) == CONFIG_FILE:
+        return bool(clusters)
+    return any(cluster.at("infrastructure", "machines") for cluster in clusters)
+
+
+def _referenced_files(config: YamlNode) -> Iterator[str]:
+    """Yield the files of its patches and of its Python hooks."""
+    for field_path, value in walk_leaves(config):
+        if not field_path or not isinstance(value, str):
+            continue
+        hook_file, _, _function = value.partition(":")  # a hook is written as `hooks.py:drain`
+        if field_path[-1] == "file":
+            yield _resolve_path(config, value)
+        elif hook_file.endswith(".py"):
+            yield _resolve_path(config, hook_file)
+
+
+class _SettingKey(NamedTuple):
+    namespace: str
+    pool: str
+    setting: str
+    """The name that a message gives the setting, such as "version" or "machine template"."""
+
+
+PoolSettings = dict[_SettingKey, Any]
+"""The value of each setting that shapes the machines of a pool."""
+
+
+def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
+    """Name the first setting of machines that has changed while its manifest has not, if any."""
+    configured = _configured_settings(git_range.after, config)
+    configured_before = _configured_settings(git_range.before, old_config)
+    exported = _exported_settings(git_range.after)
+    exported_before = _exported_settings(git_range.before)
+
+    for key in configured | configured_before:
+        is_setting_changed = configured.get(key) != configured_before.get(key)
+        is_manifest_changed = exported.get(key) != exported_before.get(key)
+        if is_setting_changed and not is_manifest_changed:
+            return f"the {key.setting} of {key.pool}"
+    return None
+
+
+def _configured_settings(tree: Tree, config: YamlNode) -> PoolSettings:
+    """Return the settings of each exported pool according to the config file."""
+    settings: PoolSettings = {}
+    for cluster in config.items("clusters"):
+        if not cluster.at("overlay"):  # its pools are not exported
+            continue
+        namespace = cluster.text("namespace") or "default"
+        pools = [cluster.at("controlPlane"), *cluster.items("workers")]
+        for pool in filter(None, pools):
+            for setting, value in _configured_pool_settings(tree, config, cluster, pool).items():
+                settings[_SettingKey(namespace, pool.text("name"), setting)] = value
+    return settings
+
+
+def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
+    """Return one pool's settings with the defaults filled in, under the same keys as `_exported_pool_settings`."""
+    nodes = config.entries("defaults") | pool.entries()
+    settings = {key: node.to_python() for key, node in nodes.items()}
+
+    patch_entries = *config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")
+    patches = [_comparable_patch(tree, config, entry) for entry in patch_entries]
+    return {
+        "cluster": cluster.text("name"),
+        "version": settings.get("version"),
+        "size": settings.get("replicas"),
+        "machine template": (settings.get("machineTemplate"), cluster.text("infrastructure", "templates")),
+        "Talos configuration": (settings.get("talosVersion"), settings.get("imageFactory"), patches),
+    }
+
+
+def _comparable_patch(tree: Tree, config: YamlNode, entry: YamlNode) -> object:
+    """Return a value that changes with a patch's content, but not if its file is only renamed."""
+    if entry.at("file"):
+        text = tree.document_cache.read_text(_resolve_path(config, entry.text("file")))
+        if text is not None:
+            return text, entry.text("keepBom")  # whether a byte order mark is part of the patch
+    return repr(entry.to_python())
+
+
+def _resolve_path(config: YamlNode, name: str) -> str:
+    """Return the path of a file that the config file names relative to its own folder."""
+    return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
+
+
+def _exported_settings(tree: Tree) -> PoolSettings:
+    """Return the settings of each pool according to the manifests that `export` has generated."""
+    settings: PoolSettings = {}
+    for manifest in tree.raw_objects:
+        if manifest.is_pool and is_generated(tree.document_cache, manifest.file_path):
+            for setting, value in _exported_pool_settings(manifest).items():
+                settings[_SettingKey(manifest.namespace, manifest.name, setting)] = value
+    return settings
+
+
+def _exported_pool_settings(pool: Object) -> dict[str, Any]:
+    """Return, for each setting, the fields of the pool's manifest that `export` derives from it."""
+    references = list(list_references(pool))
+    clusters = [reference.name for reference in references if reference.kind == "Cluster"]
+    templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]
+    config_path = pool.control_plane_adapter.config_path if pool.control_plane_adapter else BOOTSTRAP_REF_PATH
+    return {
+        "cluster": clusters,
+        "version": pool.root.text("spec", "version") or pool.root.text("spec", "template", "spec", "version"),
+        "size": pool.root.text("spec", "replicas"),
+        "machine template": templates,
+        "Talos configuration": plain_value_at(pool.root, *config_path),
+    }

@@ -1,0 +1,110 @@
+"""Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout.
+
+A gap is a pool that its cluster's gate does not hold. It contradicts the config if the pool is meant to be held.
+A tree is the repository at one commit, and a `ClusterKey` identifies a Cluster in the repository.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+from guards.core.wording import join_truncated
+from guards.kube.access import CLUSTER
+from guards.kube.capi.control_planes.registry import POOL_KINDS
+from guards.parameters import Scope
+from guards.shared.cli_hints import cli_hint
+from workflows.gitops.changes.focus import split_by_cluster
+from workflows.gitops.changes.model import PoolChange
+from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of
+from workflows.gitops.clusters.exempt import find_run_parameters
+from workflows.gitops.rules.gate import find_gate_coverage_gaps, is_gated
+from workflows.gitops.tree import Tree
+from workflows.holding.evidence import GateGap
+from workflows.live.insight import Insight, Level
+
+
+def find_gated_clusters(
+    after: Tree, before: Tree, gaps: Mapping[ClusterKey, list[GateGap]]
+) -> dict[ClusterKey, tuple[str, ...]]:
+    """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
+
+    If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
+    gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
+    """
+    gated_throughout = _clusters_with_gate(after) & _clusters_with_gate(before)
+    worker_orders = {}
+    for cluster_key in gaps:
+        if cluster_key in gated_throughout and not any(gap.contradicts_config for gap in gaps[cluster_key]):
+            worker_orders[cluster_key] = read_list_parameter(after, cluster_key, "workerOrder")
+    return worker_orders
+
+
+def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> dict[ClusterKey, list[GateGap]]:
+    """Return the pools of each of these clusters that its gate does not hold."""
+    gaps: dict[ClusterKey, list[GateGap]] = {cluster_key: [] for cluster_key in cluster_keys}
+    for cluster_key, cluster_tree in split_by_cluster(tree, cluster_keys):
+        for applier, manifest in cluster_tree.checked_objects:
+            gaps[cluster_key] += find_gate_coverage_gaps(tree, applier, manifest)
+    return gaps
+
+
+def late_gate_notices(
+    gaps_after: list[GateGap], gaps_before: list[GateGap], changes: Iterable[PoolChange]
+) -> Iterator[Insight]:
+    """Report a pool that the range both changes and brings under a gate that is installed already.
+
+    GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits.
+    """
+    changed_pools = {(change.pool.kind, change.pool.name) for change in changes}
+    still_ungated_pools = {(gap.pool.kind, gap.pool.name) for gap in gaps_after}
+    for gap in gaps_before:
+        pool_key = (gap.pool.kind, gap.pool.name)
+        if pool_key in changed_pools and pool_key not in still_ungated_pools:
+            impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
+            level = Level.ERROR if gap.contradicts_config else Level.WARNING
+            yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
+
+
+def _clusters_with_gate(tree: Tree) -> set[ClusterKey]:
+    cluster_keys = set()
+    for applier, manifest in tree.checked_objects:
+        is_cluster_or_pool = manifest.is_kind(CLUSTER) or manifest.kind in POOL_KINDS
+        if is_cluster_or_pool and is_gated(tree, applier, manifest):
+            cluster_keys.add(cluster_key_of(tree, (applier, manifest)))
+    return cluster_keys
+
+
+def read_run_parameters(tree: Tree, cluster_key: ClusterKey) -> Mapping[str, str]:
+    """Return a cluster's run parameters from the WorkflowTemplate in the git tree.
+
+    Empty if the tree does not apply that template.
+    """
+    for applier in tree.checked_appliers:
+        if applier.destination_cluster_id == cluster_key.destination:
+            return find_run_parameters(tree, applier, cluster_key.namespace, cluster_key.cluster_name)
+    return {}
+
+
+def read_list_parameter(tree: Tree, cluster_key: ClusterKey, parameter: str) -> tuple[str, ...]:
+    """Return the items of one comma-separated run parameter of a cluster."""
+    value = read_run_parameters(tree, cluster_key).get(parameter, "")
+    return tuple(name for name in value.split(",") if name)
+
+
+def rollout_start_notice(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[GateGap]) -> Insight:
+    """Return a note for `plan` that explains whether a run starts automatically in enforce mode or must be submitted.
+
+    `scopes` says whether the commit changes the control plane, the workers or both.
+    """
+    submit = cli_hint("submit", cluster, namespace or "")
+    if Scope.CONTROL_PLANE in scopes:
+        machine_noun = "machine"
+        impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
+    else:
+        machine_noun = "worker"  # the commit may also change an unsupported control plane, which is not gated
+        impact = "A change of workers alone triggers no run: submit one."
+        submit += " --scope workers"
+
+    text = f"{cluster} is in enforce mode: after the sync, each {machine_noun} is held until a run permits its removal"
+    if gaps:
+        ungated_pools = dict.fromkeys(str(gap.pool) for gap in gaps)
+        text += f", except in {join_truncated(ungated_pools)}"
+    return Insight(level=Level.INFO, what=text, impact=impact, commands=(f"{submit} --watch",))

@@ -1,0 +1,126 @@
+"""Find what shapes a machine's Talos or kubeadm configuration: its template, Sidero's Servers and the provider.
+
+A kubeadm configuration shows the components' flags, and the release decides which Kubernetes versions the provider can
+roll out. `applier` is that of the pool, and so identifies its management cluster.
+"""
+
+from collections.abc import Iterator
+
+from guards.judge.kubeadm import release_from_images
+from guards.judge.successor import ConfigObject
+from guards.judge.talos.releases import find_provider_releases
+from guards.kube.access import SIDERO_GROUP, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
+from guards.kube.capi.control_planes.kubeadm import KUBEADM
+from guards.kube.capi.control_planes.talos import TALOS
+from workflows.gitops.appliers.model import Applier
+from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH
+from workflows.gitops.objects import Object
+from workflows.gitops.tree import Tree
+from workflows.yamls.located import YamlNode
+
+_OPERATOR_GROUP = "operator.cluster.x-k8s.io"
+
+
+def find_talos_configs(item: Object) -> list[YamlNode]:
+    """Return the TalosConfig specs in an object."""
+    if item.is_kind(TALOS_CONFIG_TEMPLATE):
+        specs = [item.root.at("spec", "template", "spec")]
+    elif item.is_kind(TALOS_CONTROL_PLANE):
+        specs = [item.root.at("spec", "controlPlaneConfig", role) for role in ("controlplane", "init")]
+    elif item.is_kind(TALOS.template):
+        specs = [item.root.at(*TEMPLATE_SPEC_PATH, "controlPlaneConfig", "controlplane")]
+    else:
+        return []
+    return [spec for spec in specs if spec is not None]
+
+
+def find_candidate_servers(
+    tree: Tree, applier: Applier, template: ConfigObject, server_class: ConfigObject | None
+) -> Iterator[tuple[Object, bool]]:
+    """Yield the Servers that a pool may be given, each with whether the pool certainly selects it.
+
+    A Server that lacks a selected label is still a candidate, because the label may be set outside git.
+    """
+    all_servers = find_objects_of_kind(tree, applier, SIDERO_GROUP, "Server")
+    if pinned_name := template.spec.text("serverRef", "name"):
+        yield from ((server, True) for server in all_servers if server.name == pinned_name)
+        return
+
+    for server in filter(_is_allocatable, all_servers):
+        if not server_class:
+            yield server, False
+        elif not _has_conflicting_label(server, server_class):
+            yield server, _is_certainly_selected(server, server_class)
+
+
+def _has_conflicting_label(server: Object, server_class: ConfigObject) -> bool:
+    for key, selected in server_class.spec.entries("selector", "matchLabels").items():
+        actual = server.label(key)
+        if actual and actual != selected.text():
+            return True
+    return False
+
+
+def _is_certainly_selected(candidate: Object, server_class: ConfigObject) -> bool:
+    """Return whether the class selects by `matchLabels` alone, and git sets all of them on the candidate."""
+    spec = server_class.spec
+    if spec.at("selector", "matchExpressions") or spec.entries("qualifiers"):
+        return False
+    labels = spec.entries("selector", "matchLabels")
+    return bool(labels) and all(candidate.label(key) for key in labels)
+
+
+def _is_allocatable(server: Object) -> bool:
+    return server.root.text("spec", "cordoned") != "True" and server.root.text("spec", "accepted") != "False"
+
+
+def find_environments(tree: Tree, applier: Applier) -> list[Object]:
+    return find_objects_of_kind(tree, applier, SIDERO_GROUP, "Environment")
+
+
+def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
+    """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
+    pinned = _pinned_versions(tree, applier, "BootstrapProvider", "talos")
+    return find_provider_releases(_deployed_images(tree, applier)) | {version.removeprefix("v") for version in pinned}
+
+
+def _pinned_versions(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[str]:
+    """Yield the version of each provider of this kind and name that the Cluster API Operator installs."""
+    for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
+        if provider.name == name and (version := provider.root.text("spec", "version")):
+            yield version
+
+
+def _deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
+    for deployment in find_objects_of_kind(tree, applier, "apps", "Deployment"):
+        for container in deployment.root.items("spec", "template", "spec", "containers"):
+            yield container.text("image")
+
+
+def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
+    """Return the objects of a kind that are deployed to the same cluster as the applier's objects."""
+    candidates = tree.index_visible_objects(applier, _kind).get(kind, [])
+    return [
+        item
+        for owner, item in candidates
+        if item.group == group and owner.destination_cluster_id == applier.destination_cluster_id
+    ]
+
+
+def _kind(item: Object) -> str:
+    return item.kind
+
+
+def find_kubeadm_config(template: Object) -> YamlNode | None:
+    """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
+    if template.is_kind(KUBEADM.bootstrap_template):
+        return template.root.at(*TEMPLATE_SPEC_PATH)
+    if template.is_kind(KUBEADM.template):
+        return template.root.at("spec", "template", *KUBEADM.config_path)
+    return None
+
+
+def find_provider_release(tree: Tree, applier: Applier) -> str:
+    """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
+    pinned = _pinned_versions(tree, applier, "ControlPlaneProvider", "kubeadm")
+    return release_from_images(_deployed_images(tree, applier), pinned)

@@ -1,0 +1,110 @@
+"""The findings that verify reports, and its catalogue of rules."""
+
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+
+from workflows.gitops.objects import Object
+from workflows.terminal import shell
+from workflows.yamls.located import SourceLocation
+
+
+class Severity(StrEnum):
+    ERROR = "error"
+    WARNING = "warning"
+    """A problem that cannot be confirmed from the tree, or that applies only sometimes.
+
+    It does not affect the exit code.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyFinding:
+    """A violation of one of the `RULES`, at a line of a file in the repository."""
+
+    rule: str
+    severity: Severity
+    place: SourceLocation
+    subject: str
+    """The affected object as `Kind namespace/name`, or the path of the affected file."""
+    description: str
+    """The message, with the actual and the expected state."""
+    next_command: str
+    """A suggested command. It is safe to paste, because values from the tree are quoted."""
+    missing_kind: str = field(default="", compare=False)
+    """The kind of the object that a dangling reference names."""
+    unchecked_object: str = field(default="", compare=False)
+    """The target of a reference, if the finding only says that it may be applied from elsewhere."""
+
+    @property
+    def message(self) -> str:
+        """The message, beginning with the affected object."""
+        if self.description.startswith(self.subject):
+            return self.description
+        return f"{self.subject}: {self.description}"
+
+
+def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
+    """Return an error finding.
+
+    `next` is the command suggested to the user; by default it opens the file at the line.
+    """
+    return VerifyFinding(rule, Severity.ERROR, place, str(subject), text, next or edit_command(place))
+
+
+def edit_command(place: SourceLocation) -> str:
+    return f"${{EDITOR:-vi}} +{place.line} {shell.quote_path(place.path)}"
+
+
+def make_warning(
+    rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = ""
+) -> VerifyFinding:
+    error = make_error(rule, subject, place, text, next=next)
+    return replace(error, severity=Severity.WARNING)
+
+
+def build_and_verify_command(build_command: str) -> str:
+    """Return a shell command that builds manifests with an external tool and then runs `verify` on the result.
+
+    It is suggested for manifests that `verify` cannot build itself. `build_command` prints them, as `helm template`
+    does. The result goes to a temporary folder outside the repository, because it may contain Secrets.
+    """
+    return f'built=$(mktemp -d) && {build_command} > "$built/all.yaml" && capi-rollout verify "$built"'
+
+
+RULES = {
+    "not-yaml": "every YAML file parses and has no duplicate keys",
+    "build": "every kustomization builds, and every applied path exists",
+    "unread": "verify can evaluate what decides a rollout: replacements, charts, a ClusterClass, the control plane",
+    "unlisted": "every object in a kustomized folder is listed in a kustomization",
+    "twice": "an object is applied once, by one Application, Kustomization or HelmRelease",
+    "malformed": "the relevant fields have the type that Cluster API expects; no API group or kind is misspelt",
+    "waves": "applied in order: bootstrap template, then MachineDeployment, then control plane",
+    "health-override": "applying the control plane does not wait for the health of a MachineDeployment",
+    "strategy": "rollout strategy is RollingUpdate, not OnDelete (for gated workers a warning)",
+    "max-surge": "maxSurge is 0: there is no spare machine",
+    "max-unavailable": "MachineDeployment: maxUnavailable is 1 after resolving it against replicas",
+    "control-plane-size": "control plane: 3 replicas or more",
+    "health-check": "a MachineHealthCheck gives a machine the time that bare metal needs to boot",
+    "talos-patch": "every Talos patch is valid and does not remove the machine configuration",
+    "talos-version": "the Kubernetes version, the installer and talosVersion fit Talos' support matrix",
+    "version-skew": "a version is vX.Y.Z, and fits the control plane, the name of the OS image and kubeadm's commands",
+    "removed-flag": "no Kubernetes component gets a removed flag or feature gate, or a locked gate's other value",
+    "provider-version": "the kubeadm provider can roll out the new Kubernetes version (compared with git; a warning)",
+    "minor-skip": "a control plane goes up by one minor version at most (compared with git)",
+    "downgrade": "a control plane does not go down (compared with git; a warning for one minor version, and for etcd)",
+    "missing-image": "every image reference is valid",
+    "reference": "every referenced template, Cluster and control plane exists",
+    "immutable": "a changed template has a new name, and immutable fields are unchanged (compared with git)",
+    "parallel-deployments": "a commit deletes no pool; in watch mode it rolls one MachineDeployment at most",
+    "teardown": "a commit removes no host in use, Namespace or CRD with machines, nor a cluster with its protection",
+    "lock": "the WorkflowTemplate takes one lock per cluster, in `mutexes`",
+    "md-upsert": "a change of a MachineDeployment starts no run by itself",
+    "plaintext-secret": "no Secret is in git unencrypted",
+    "secret-build": "every encrypted Secret reaches the cluster, decrypted",
+    "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
+    "gate": "in enforce mode, the gate can hold each pool that is neither exempt nor of an unsupported kind",
+    "safeguard": "the config file loses no key such as `protect` or `storage` (compared with git; a warning)",
+    "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
+    "no-effect": "no machine is replaced for an edit to Talos' bootstrap manifests (compared with git; a warning)",
+}
+"""The requirement that each rule checks, by rule id."""

@@ -1,0 +1,172 @@
+"""Load the manifests that GitOps would apply before and after a change, in the same way as `verify`.
+
+The change leads from a `base` commit to a `tip` commit, or to the working tree if `tip` is None.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from functools import partial
+
+from workflows.gitops.accounting.model import GitRange
+from workflows.gitops.loading import load_tree
+from workflows.gitops.repository.commits import Commit
+from workflows.gitops.repository.documents import DocumentCache
+from workflows.gitops.repository.files import (
+    FileReader,
+    FilteredFiles,
+    Worktree,
+    is_source_file,
+    matches_any_pattern,
+    paths_below,
+)
+from workflows.gitops.repository.git import Repository
+from workflows.gitops.repository.settings import BadSettings, VerifySettings, read_settings
+from workflows.gitops.tree import Tree
+
+
+@dataclass(frozen=True, slots=True)
+class _TreePaths:
+    """Converts a file's *name*, which is relative to the repository's root, to the *path* by which trees know it.
+
+    With `folder="../repo/clusters"`, the name `clusters/lab.yaml` has the path `../repo/clusters/lab.yaml`.
+    """
+
+    repository: Repository
+    folder: str
+    base: Commit
+
+    def path_of(self, name: str) -> str:
+        relative_to_folder = os.path.relpath(f"{self.repository.root_path}/{name}", os.path.realpath(self.folder))
+        return os.path.normpath(f"{self.folder}/{relative_to_folder}")
+
+    def names_by_path(self, names: Iterable[str]) -> dict[str, str]:
+        return {self.path_of(name): name for name in names}
+
+    def symlink_targets(self, names: set[str]) -> dict[str, str]:
+        """Map each path that reaches one of these files through a symlink to the path of that file."""
+        aliases = _symlink_aliases(self.base.list_symlinks(), names)
+        return {self.path_of(alias): self.path_of(name) for alias, name in aliases}
+
+    def list_base_files(self) -> dict[str, str]:
+        return self.names_by_path(self.base.list_file_names())
+
+
+@dataclass(frozen=True, slots=True)
+class _UnrelatedPaths:
+    """The paths that both commits list as unrelated. If one sufficed, a pull request could hide its own changes."""
+
+    folder: str
+    settings_at_both_ends: tuple[VerifySettings, VerifySettings]
+    extra_patterns: tuple[str, ...]
+
+    def contains(self, path: str) -> bool:
+        return all(
+            matches_any_pattern(path, self.folder, (*settings.exclude, *settings.unrelated, *self.extra_patterns))
+            for settings in self.settings_at_both_ends
+        )
+
+
+@contextmanager
+def open_git_range(
+    folder: str, revision_range: str, helm: str | None = None, unrelated: tuple[str, ...] = ()
+) -> Iterator[GitRange]:
+    """Yield the manifests after and before `revision_range`, and the files that differ.
+
+    `A..B` compares B (by default HEAD) with the merge base of A and B. `A` alone compares the working tree with A.
+    `unrelated` adds to the setting of that name. Raises CommitUnavailable, BadSettings or YamlLimitExceeded.
+    """
+    repository = Repository(folder)
+    try:
+        yield _load_range(repository, folder, revision_range, helm, unrelated)
+    finally:
+        repository.close()
+
+
+def _load_range(
+    repository: Repository, folder: str, revision_range: str, helm: str | None, unrelated: tuple[str, ...]
+) -> GitRange:
+    """Load the trees at both ends of the range, and list the files in which they differ."""
+    tip, base = _resolve_range(repository, revision_range)
+    tip_files: FileReader = tip or Worktree(repository.root_path)
+    tip_settings = read_settings(tip_files, folder)
+    base_settings = _read_base_settings(base, folder)
+
+    # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
+    tip_cache = DocumentCache(FilteredFiles(tip_files, folder, tip_settings.exclude, repository.is_trackable))
+    # The base reuses what was parsed for the tip, for each file that is the same in both.
+    is_unchanged = partial(base.is_same_in_commit, tip) if tip else base.is_same_in_worktree
+    base_files = FilteredFiles(base, folder, tip_settings.exclude)
+    base_cache = DocumentCache(base_files, tip_cache, is_unchanged)
+
+    remotes = repository.remote_urls()
+    after = load_tree(tip_cache, folder, repository.root_path, remotes, helm)
+    before = load_tree(base_cache, folder, repository.root_path, remotes, helm)
+    if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
+        after.stores_plaintext = repository.stores_plaintext
+        after.is_trackable = repository.is_trackable
+
+    paths = _TreePaths(repository, folder, base)
+    changed_names = base.find_changed_file_names(tip)
+    return GitRange(
+        after=after,
+        before=before,
+        changed_files=paths.names_by_path(sorted(changed_names)),
+        symlink_targets=paths.symlink_targets(changed_names),
+        is_listed_as_unrelated=_UnrelatedPaths(folder, (tip_settings, base_settings), unrelated).contains,
+        list_base_files=paths.list_base_files,
+    )
+
+
+def _resolve_range(repository: Repository, revision_range: str) -> tuple[Commit | None, Commit]:
+    """Return the end of the range, which is None for the working tree, and its start."""
+    since, dots, _ = revision_range.partition("..")
+    if not dots:
+        return None, Commit(repository, since)
+
+    # A `Commit` is the merge base of `revision` and `tip`, so passing one hash as both selects that very commit.
+    tip_hash = repository.resolve_commit(_end_revision(revision_range))
+    tip = Commit(repository, revision=tip_hash, tip=tip_hash)
+    base = Commit(repository, revision=since or "HEAD", tip=tip_hash)
+    return tip, base
+
+
+def _end_revision(revision_range: str) -> str:
+    """Return `B` for `A..B` or `A...B`, and `HEAD` for `A..`."""
+    _, _, until = revision_range.partition("..")
+    return until.removeprefix(".") or "HEAD"
+
+
+def _read_base_settings(base: Commit, folder: str) -> VerifySettings:
+    with suppress(BadSettings):  # a range that repairs a broken settings file must not fail on the old one
+        return read_settings(base, folder)
+    return VerifySettings()
+
+
+def _symlink_aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:
+    """Yield each other name that a symlink gives to a changed file, with that file."""
+    for link, target in links.items():
+        for name in names:
+            if name == target or name.startswith(f"{target}/"):
+                yield link + name.removeprefix(target), name
+
+
+def find_uncommitted_manifests(folder: str, revision_range: str, after: Tree) -> list[str]:
+    """Return the manifests that differ in the working tree, if the range ends at HEAD and so leaves them out."""
+    repository = Repository(folder)
+    if ".." not in revision_range:  # the range ends at the working tree
+        return []
+    if repository.resolve_commit(_end_revision(revision_range)) != repository.resolve_commit("HEAD"):
+        return []
+
+    # A file counts if the loaded tree uses it, or if it is a manifest in the working tree.
+    known_paths = (*after.paths, *after.chart_template_paths, *after.used_files)
+    manifests = {repository.relative_path(path) for path in known_paths}
+    on_disk = DocumentCache(Worktree(repository.root_path))
+    uncommitted = repository.list_changed_files("HEAD") | repository.list_untracked_files()
+    dirty_files = paths_below(repository.relative_path(folder), sorted(uncommitted))
+    for name in dirty_files:
+        if is_source_file(name) and on_disk.is_manifest(f"{repository.root_path}/{name}"):
+            manifests.add(name)
+    return [name for name in dirty_files if name in manifests]

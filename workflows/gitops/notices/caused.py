@@ -1,0 +1,66 @@
+"""Find what `verify` reports after a range and did not report before it.
+
+An edit can break an object that it does not touch, for example by removing a Secret that the object needs. So the rules
+are evaluated at both commits, and their findings are compared without line numbers.
+"""
+
+import re
+from collections.abc import Iterator
+from copy import copy
+from typing import NamedTuple
+
+from workflows.gitops.findings import Severity, VerifyFinding
+from workflows.gitops.notices import rolling
+from workflows.gitops.objects import group_pairs
+from workflows.gitops.rules import config_file, spelling
+from workflows.gitops.rules.rule_sets import FILE_RULES, OBJECT_RULES
+from workflows.gitops.tree import Tree
+
+MACHINE_RULES = (*rolling.ROLLOUT_RULES, spelling.check_spelling, config_file.check_cluster_names)
+"""The rules whose new warnings are reported. For all other rules, only new errors are."""
+
+
+class FindingFingerprint(NamedTuple):
+    """What is equal for the same finding in two commits, even if its line has moved."""
+
+    rule: str
+    object: str
+    message: str
+
+
+def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
+    """Yield each new error, whatever object it is on, and each new warning about machines."""
+    after = _scratch_copy(after)
+    before = _scratch_copy(before)
+    before.talosctl_cache = after.talosctl_cache
+    current_files = {*after.paths, *after.used_files}
+
+    for rule in (*OBJECT_RULES, *FILE_RULES):
+        findings = [finding for finding in rule(after) if finding.severity is Severity.ERROR or rule in MACHINE_RULES]
+        if not findings:
+            continue
+
+        old_findings = group_pairs((fingerprint(old), old) for old in rule(before))
+        for finding in findings:
+            candidates = old_findings.get(fingerprint(finding), ())
+            if not any(_is_same_finding(finding, old, current_files) for old in candidates):
+                yield finding
+
+
+def fingerprint(finding: VerifyFinding) -> FindingFingerprint:
+    return FindingFingerprint(finding.rule, finding.subject, re.sub(r":\d+\b", "", finding.description))
+
+
+def _scratch_copy(tree: Tree) -> Tree:
+    """Return a copy on which rules can run without adding to the original's `skipped_check_findings`."""
+    scratch = copy(tree)
+    scratch.skipped_check_findings = []
+    return scratch
+
+
+def _is_same_finding(finding: VerifyFinding, old: VerifyFinding, current_files: set[str]) -> bool:
+    """Return whether two findings with equal fingerprints are the same. A warning that has become an error is new."""
+    if finding.severity is Severity.ERROR and old.severity is not Severity.ERROR:
+        return False
+    # Two folders can have objects of the same name, so the file counts, unless the old one was renamed.
+    return old.place.path == finding.place.path or old.place.path not in current_files

@@ -1,0 +1,78 @@
+"""Report a range that installs or removes the gate of a cluster.
+
+In git, a cluster has a gate if an active ValidatingAdmissionPolicyBinding refers to its RolloutPermit. A commit that
+removes the binding touches no pool, but it releases any rollout that the gate is holding at that moment.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from guards.shared.naming import permit_name
+from workflows.gitops.accounting.accounts import ChangeTracer
+from workflows.gitops.accounting.model import Doubt
+from workflows.gitops.changes.replacements import ANY_CLUSTER, ClusterKey
+from workflows.gitops.objects import Object
+from workflows.gitops.rules.gate import bound_permit_name, explain_inactive_binding
+from workflows.gitops.tree import Tree
+from workflows.live.insight import Insight, Level
+
+RULE = "gate"
+_POLICY_KIND = "ValidatingAdmissionPolicy"
+_PERMIT_NAME_PREFIX = permit_name("")
+
+
+class _GateKey(NamedTuple):
+    namespace: str
+    cluster: str
+
+
+def report_gate_changes(after: Tree, before: Tree, accounting: ChangeTracer) -> Iterator[Insight]:
+    """Yield a notice for each new gate, and record each removed gate in `accounting` as a change of unknown effect.
+
+    The removed gate may be holding outdated machines right now, which the files do not show.
+    """
+    # Gates are counted, because several management clusters can each have a cluster of the same name.
+    new_counts = Counter(gate for gate, _ in _active_gates(after))
+    old_gates = list(_active_gates(before))
+    old_counts = Counter(gate for gate, _ in old_gates)
+
+    for gate in new_counts - old_counts:
+        yield Insight(
+            level=Level.INFO,
+            rule=RULE,
+            what=f"This range installs the gate of {gate.cluster}",
+            impact="It may be applied last, so it is not counted on for the changes of this range.",
+        )
+
+    for gate, parts in dict(old_gates).items():
+        if new_counts[gate] < old_counts[gate]:
+            binding = parts[0]
+            doubt = Doubt(
+                subject_name=f"the gate of {gate.cluster}",
+                location=binding.place(),
+                message="is removed by this range: machines that it holds are then replaced without permits",
+                changed_files=frozenset(),
+                cluster_key=ClusterKey(
+                    destination=ANY_CLUSTER.destination, namespace=gate.namespace, cluster_name=gate.cluster
+                ),
+                is_always_reported=True,
+            )
+            accounting.add_doubt(doubt, parts)
+
+
+def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:
+    """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
+    manifests = [manifest for _, manifest in tree.checked_objects]
+    policies = {manifest.name: manifest for manifest in manifests if manifest.kind == _POLICY_KIND}
+    namespaces = {manifest.name: manifest for manifest in manifests if manifest.kind == "Namespace"}
+    for applier, binding in tree.checked_objects:
+        permit = bound_permit_name(binding)
+        if not permit or explain_inactive_binding(tree, applier, binding):
+            continue
+
+        namespace = binding.root.text("spec", "paramRef", "namespace")
+        cluster = permit.removeprefix(_PERMIT_NAME_PREFIX)
+        policy_name = binding.root.text("spec", "policyName")
+        parts = [binding, policies.get(policy_name), namespaces.get(namespace)]
+        yield _GateKey(namespace, cluster), [part for part in parts if part]

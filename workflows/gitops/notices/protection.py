@@ -1,0 +1,291 @@
+"""Prediction of which pool deletions and scale-downs in a commit `protect` would reject or hold.
+
+With `protect: true`, admission policies reject the deletion of a pool that has machines, and a scale-down by more than
+the budget. With `protect: strict`, they also reject the deletion of the Cluster, and a scale-down of workers can be
+held until a run permits it. The policies read their limits from the labels and annotations of the RolloutPermit, and so
+does this module.
+
+`plan` first calls `protection_notices_from_git`. If it also reads the cluster, `with_live_protection_notices`
+replaces those notices with ones that know the real machine counts and the operator's overrides. Both use
+`_predict_notices`, which tries these cases in order for each *reduction*, a pool that is scaled down or deleted:
+
+1. The pool goes with its Namespace, its CRD or the policy. Nothing can protect it, so there is no notice.
+2. The pool goes with its Cluster. Only `strict` rejects that, with one error for the whole Cluster.
+3. The pool is exempt, or of an unsupported kind: no notice.
+4. The pool is deleted with machines, or shrinks by more than the limit, as from 5 to 3 with a limit of 1: an error.
+5. The pool shrinks within the limit, and `strict` holds its scale-downs: a note that a run is needed.
+
+A reduction is `is_from_topology` if a ClusterClass generates the pool. Git then yields a name such as `prod-workers`,
+while the live pool has a random suffix, as in `prod-workers-x7k2p`.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from guards.core.gate.machines.accounting import gate_of, is_gate_open
+from guards.core.model import Pool, Snapshot
+from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
+from guards.kube.capi.control_planes.registry import POOL_KINDS
+from guards.kube.fields import get_annotation, get_label
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.cli_hints import cli_hint
+from guards.shared.naming import permit_name
+from guards.shared.resources import CLUSTERS
+from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL, ScaleDownGatedPools
+from workflows.gitops.changes.model import PoolReduction
+from workflows.gitops.changes.replacements import ClusterKey
+from workflows.gitops.notices.deleted_pools import advice_to_keep_pool
+from workflows.gitops.objects import may_be_same_namespace
+from workflows.gitops.tree import Tree
+from workflows.live.gate import are_all_pools_gated
+from workflows.live.insight import Insight, Level
+from workflows.manifests.admission import deletion, protection
+
+RULE = "protect"
+
+
+@dataclass(frozen=True, slots=True)
+class _Settings:
+    """The protection that a RolloutPermit's labels and annotations configure."""
+
+    budget: int
+    """How many machines a scale-down may remove if it is not held."""
+    strict_limit: int | None
+    """How many machines a held scale-down may remove. None without `protect: strict`."""
+    held_pools: ScaleDownGatedPools
+    exempt: list[str]
+    """The `pool_key` of each pool that is not protected."""
+
+    @property
+    def is_strict(self) -> bool:
+        return bool(self.strict_limit)
+
+    def holds(self, reduction: PoolReduction) -> bool:
+        return reduction.kind == MACHINE_DEPLOYMENT.name and reduction.name in self.held_pools
+
+    def limit_for(self, reduction: PoolReduction) -> int:
+        if self.strict_limit and self.holds(reduction):
+            return self.strict_limit
+        return self.budget
+
+    def rejects(self, reduction: PoolReduction) -> bool:
+        exceeds_limit = reduction.deleted_count is not None and reduction.deleted_count > self.limit_for(reduction)
+        return _deletes_a_pool_with_machines(reduction) or exceeds_limit
+
+
+def protection_notices_from_git(
+    after: Tree, before: Tree, reductions: Mapping[ClusterKey, list[PoolReduction]]
+) -> dict[ClusterKey, list[Insight]]:
+    """Return the deletions and scale-downs that `protect` would reject or hold, by the RolloutPermits in git.
+
+    Protection that the same commits add is ignored, because it may be applied too late.
+    """
+    notices = {}
+    for cluster_key in sorted(reductions):
+        old_permit = _find_permit(before, cluster_key)
+        new_permit = _find_permit(after, cluster_key)
+        was_protected = _read_limit(old_permit, protection.BUDGET_LABEL) is not None
+        if not was_protected:
+            continue
+
+        was_strict = _read_limit(old_permit, SCALE_DOWN_STEP_LABEL) is not None
+        namespace = cluster_key.namespace or "default"
+        settings = _read_settings(new_permit, include_strict=was_strict)
+        notices[cluster_key] = list(
+            _predict_notices(settings, namespace, cluster_key.cluster_name, reductions[cluster_key])
+        )
+    return notices
+
+
+def with_live_protection_notices(
+    snapshot: Snapshot, reductions: Iterable[PoolReduction], git_notices: Iterable[Insight]
+) -> tuple[Insight, ...]:
+    """Return `plan`'s notices, with its predictions about `protect` redone against the live cluster.
+
+    `git_notices` were computed from git alone. They are returned unchanged if the live RolloutPermit was not read.
+    """
+    rollout_permit = dict(gate_of(snapshot).raw_object)
+    if not rollout_permit:
+        return tuple(git_notices)
+
+    cluster = snapshot.cluster
+    may_delete_cluster = cluster.rollout_annotations.get(deletion.ALLOW_DELETION_ANNOTATION) == cluster.uid
+    live_reductions = []
+    for reduction in reductions:
+        if reduction.drops_cluster and may_delete_cluster:
+            continue
+        if live_reduction := _with_live_pool(snapshot, reduction):
+            live_reductions.append(live_reduction)
+
+    settings = _read_settings(rollout_permit, include_strict=True)
+    notices = list(_predict_notices(settings, cluster.namespace, cluster.name, live_reductions))
+    if not are_all_pools_gated(snapshot):
+        notices = keep_rejections(notices)
+    notices += [notice for notice in git_notices if notice.rule != RULE]
+    return tuple(notices)
+
+
+def keep_rejections(notices: Iterable[Insight]) -> list[Insight]:
+    """Keep the notices that are true even if the gate is broken: separate admission policies make the rejections."""
+    return [notice for notice in notices if notice.level is Level.ERROR]
+
+
+def _with_live_pool(snapshot: Snapshot, reduction: PoolReduction) -> PoolReduction | None:
+    """Add the live pool's name and machine count to a planned pool deletion or scale-down.
+
+    Return None if the pool does not exist, or if an operator has allowed the change with `gate open`. A ClusterClass
+    pool that is not found may exist under another name, so its `reduction` is returned unchanged.
+    """
+    pool = next((pool for pool in snapshot.pools if _matches_pool(reduction, pool)), None)
+    if pool is None:
+        return reduction if reduction.is_from_topology else None  # a ClusterClass can choose any name
+    if _is_protection_lifted(snapshot, pool) and not reduction.drops_cluster:
+        return None
+    return replace(
+        reduction,
+        kind=pool.kind,
+        name=pool.name,
+        machine_count=len(snapshot.machines_in_pool(pool)),
+        is_from_topology=False,
+    )
+
+
+def _is_protection_lifted(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has an override without an expiry. No other override lifts the protection."""
+    gate = gate_of(snapshot)
+    permanent = tuple(override for override in gate.overrides if override.expires_at is None)
+    return is_gate_open(replace(snapshot, gate=replace(gate, overrides=permanent)), pool)
+
+
+def _matches_pool(reduction: PoolReduction, pool: Pool) -> bool:
+    if reduction.is_from_topology and reduction.scope is Scope.CONTROL_PLANE:
+        return pool.scope is Scope.CONTROL_PLANE
+    name = _strip_random_suffix(pool.name) if reduction.is_from_topology else pool.name
+    return reduction.kind == pool.kind and reduction.name == name
+
+
+def _strip_random_suffix(name: str) -> str:
+    """Return a generated name without its random suffix."""
+    return name.rpartition("-")[0]
+
+
+def _find_permit(tree: Tree, cluster_key: ClusterKey) -> Object:
+    """Return the cluster's RolloutPermit, or an empty object if the tree applies none."""
+    for applier, manifest in tree.applied_objects:
+        if not manifest.is_kind(ROLLOUT_PERMIT) or manifest.name != permit_name(cluster_key.cluster_name):
+            continue
+        namespace = manifest.namespace or applier.default_namespace
+        is_same_destination = applier.destination_cluster_id == cluster_key.destination
+        if is_same_destination and may_be_same_namespace(namespace, cluster_key.namespace):
+            rollout_permit: Object = manifest.plain_data
+            return rollout_permit
+    return {}
+
+
+def _read_limit(rollout_permit: Object, key: str) -> int | None:
+    """Return the number in one of the RolloutPermit's labels, or None if that protection is not turned on."""
+    value = get_label(rollout_permit, key) or ""
+    return int(value) if value.isdecimal() else None
+
+
+def _read_settings(rollout_permit: Object, *, include_strict: bool) -> _Settings | None:
+    """Return the cluster's protection, or None if it has none."""
+    budget = _read_limit(rollout_permit, protection.BUDGET_LABEL)
+    if budget is None:
+        return None
+    strict_limit = _read_limit(rollout_permit, SCALE_DOWN_STEP_LABEL) if include_strict else None
+    held = get_annotation(rollout_permit, HELD_POOLS_ANNOTATION) if strict_limit else None
+    exempt = get_annotation(rollout_permit, protection.EXEMPT_ANNOTATION) or ""
+    return _Settings(budget, strict_limit, held_pools=ScaleDownGatedPools.parse(held), exempt=exempt.split(","))
+
+
+def _predict_notices(
+    settings: _Settings | None, namespace: str, cluster: str, reductions: Iterable[PoolReduction]
+) -> Iterator[Insight]:
+    """Yield an error for each reduction that would be rejected, and a note for each that would be held."""
+    if settings is None:
+        return
+
+    # The protection cannot keep a pool that is deleted together with its Namespace, its CRD or the policy itself.
+    preventable = [reduction for reduction in reductions if not reduction.is_teardown]
+    if settings.is_strict:
+        yield from _cluster_rejection(namespace, cluster, preventable)
+
+    for reduction in preventable:
+        if not _is_protected(reduction, settings.exempt):
+            continue
+        if settings.rejects(reduction):
+            yield _pool_rejection(namespace, cluster, reduction, settings)
+        elif settings.holds(reduction) and reduction.deleted_count:
+            yield _hold_notice(namespace, cluster, reduction)
+
+
+def _deletes_a_pool_with_machines(reduction: PoolReduction) -> bool:
+    return reduction.deletes_pool and reduction.machine_count != 0  # a pool of unknown size may have some
+
+
+def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduction]) -> Iterator[Insight]:
+    if any(reduction.drops_cluster and _deletes_a_pool_with_machines(reduction) for reduction in reductions):
+        yield Insight(
+            level=Level.ERROR,
+            rule=RULE,
+            what=f"{cluster} has protect: strict, so deleting the Cluster will be rejected",
+            impact="The machines stay. To allow it:",
+            commands=(deletion.allow_deletion_command(namespace, cluster),),
+        )
+
+
+def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, settings: _Settings) -> Insight:
+    """Return the error for a pool that is deleted, or scaled down by more than its limit."""
+    if _deletes_a_pool_with_machines(reduction):
+        action = f"deleting {reduction.kind} {reduction.name}"
+        impact = f"The machines stay. {advice_to_keep_pool(reduction)}."
+    else:
+        action = (
+            f"scaling {reduction.kind} {reduction.name} from {reduction.machine_count} to {reduction.remaining_count}"
+        )
+        impact = f"The machines stay. Remove at most {settings.limit_for(reduction)} at a time."
+
+    setting = "strict" if settings.is_strict else "true"
+    text = f"{cluster} has protect: {setting}, so {action} will be rejected"
+    if reduction.deletes_pool and reduction.scope is Scope.CONTROL_PLANE:  # allowing it would destroy the cluster
+        return Insight(level=Level.ERROR, rule=RULE, what=text, impact=impact)
+
+    command = protection.unprotect_pool_command(namespace, cluster, _pool_argument(namespace, cluster, reduction))
+    return Insight(level=Level.ERROR, rule=RULE, what=text, impact=f"{impact} To allow it:", commands=(command,))
+
+
+def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> Insight:
+    return Insight(
+        level=Level.INFO,
+        rule=RULE,
+        what=f"{cluster} has protect: strict, so the scale-down of {reduction.name} is held until a run permits it",
+        impact="A change of workers alone triggers no run: submit one after the sync.",
+        commands=(f"{cli_hint('submit', cluster, namespace)} --scope workers --watch",),
+    )
+
+
+def _is_protected(reduction: PoolReduction, exempt: list[str]) -> bool:
+    """Return whether the pool protection applies. It does not cover a pool that is deleted with its Cluster."""
+    if reduction.drops_cluster:
+        return False
+    # A topology does not name the kind of its control plane.
+    is_topology_control_plane = reduction.is_from_topology and reduction.scope is Scope.CONTROL_PLANE
+    if reduction.kind not in POOL_KINDS and not is_topology_control_plane:
+        return False
+
+    exempt_keys = set(exempt)
+    if reduction.is_from_topology:  # `exempt` has the live names, whose suffixes git does not show
+        exempt_keys.update(_strip_random_suffix(key) for key in exempt)
+    return pool_key(reduction.scope, reduction.name) not in exempt_keys
+
+
+def _pool_argument(namespace: str, cluster: str, reduction: PoolReduction) -> str:
+    """Return the pool's name for a shell command. A generated name is looked up by a command substitution."""
+    if not reduction.is_from_topology:
+        return reduction.name
+    if reduction.kind == MACHINE_DEPLOYMENT.name:
+        return protection.deployment_name_lookup(namespace, cluster, reduction.name.removeprefix(f"{cluster}-"))
+    return f"$(kubectl -n {namespace} get {CLUSTERS} {cluster} -o jsonpath={{.spec.controlPlaneRef.name}})"

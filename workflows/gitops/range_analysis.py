@@ -1,0 +1,333 @@
+"""Analyze a git range offline, for `plan --git`.
+
+Given a range such as `origin/main..`, this module compares the manifests at its two ends in three steps. It finds
+the pools whose machines would be replaced or deleted. It checks whether the gate would hold those pools. Finally it
+traces every changed file, so that a change whose effect is unknown (a `Doubt`) is reported and never passes for
+harmless.
+
+`analyze_git_range` loads both ends of the range from git, and `analyze_range` carries out the three steps.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from guards.core.model import Pool
+from guards.core.wording import format_count, join_truncated
+from guards.judge.findings import summarize_unchecked_briefly
+from guards.kube.access import CLUSTER
+from guards.shared.canary import pool_key
+from workflows.gitops.accounting.accounts import ChangeTracer
+from workflows.gitops.accounting.machines import MachineChanges
+from workflows.gitops.accounting.model import Doubt, FileClassification, GitRange
+from workflows.gitops.appliers.pruning import PruneOutcome
+from workflows.gitops.changes.enforced import (
+    find_gaps_by_cluster,
+    find_gated_clusters,
+    late_gate_notices,
+    read_list_parameter,
+    read_run_parameters,
+)
+from workflows.gitops.changes.model import PoolReduction
+from workflows.gitops.changes.removals import find_pool_reductions
+from workflows.gitops.changes.replacements import ClusterKey, find_replaced_pools
+from workflows.gitops.clusters.topology import TOPOLOGY_PATH
+from workflows.gitops.findings import Severity, VerifyFinding
+from workflows.gitops.git_range import find_uncommitted_manifests, open_git_range
+from workflows.gitops.inputs import may_have_unread_manifests
+from workflows.gitops.notices.findings import collect_findings
+from workflows.gitops.notices.gate_changes import report_gate_changes
+from workflows.gitops.notices.missing_templates import MissingTemplate, find_missing_templates
+from workflows.gitops.notices.objections import (
+    ChangesByCluster,
+    PoolNamesByCluster,
+    distinct_findings,
+    notice_from_verify_finding,
+    removal_notices,
+    version_upgrade_notices,
+)
+from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.repository import settings
+from workflows.gitops.repository.config_files import redirect_to_config_file
+from workflows.gitops.rules import hosts
+from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
+from workflows.gitops.rules.pruned import has_machines
+from workflows.gitops.tree import Tree
+from workflows.holding.evidence import GateGap
+from workflows.live.insight import Insight, sort_by_severity
+from workflows.terminal import shell
+
+
+@dataclass(frozen=True, slots=True)
+class RangeAnalysis:
+    """What a git range does to machines, as far as its files show."""
+
+    revision_range: str
+    """The range as the user typed it, such as `origin/main..`."""
+    rollouts_by_cluster: ChangesByCluster
+    """The pools whose machines the commits replace, by cluster."""
+    notices: tuple[Insight, ...]
+    """The problems found in the files, most severe first."""
+    worker_order_by_gated_cluster: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
+    """The affected clusters that are in enforce mode, each with its order of worker pools (`workerOrder`)."""
+    reductions_by_cluster: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
+    """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
+    unevaluated_by_cluster: dict[ClusterKey, list[str]] = field(default_factory=dict)
+    """For each cluster, the changes that may replace machines but that `plan` could not evaluate.
+
+    Changes that belong to no particular cluster are stored under the special key `ANY_CLUSTER`.
+    """
+    exempt_pools_by_cluster: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
+    """The pools that are exempt from the gate, as `control-plane` or `workers/NAME`, by cluster."""
+    unchecked_templates: dict[ClusterKey, list[str]] = field(default_factory=dict)
+    """The templates that the commits newly reference, and that may exist only outside the repository, by cluster."""
+    parameters_by_cluster: dict[ClusterKey, Mapping[str, str]] = field(default_factory=dict)
+    """The run parameters of each cluster that the commits would roll out.
+
+    A cluster's parameters are empty if the repository does not deploy this tool's WorkflowTemplate.
+    """
+    not_checked_messages: tuple[str, ...] = ()
+    """What the rules could not check from the files, such as whether the images exist."""
+    file_classifications: tuple[FileClassification, ...] = ()
+    """The status of each changed file."""
+    deleted_host_names: tuple[str, ...] = ()
+    """The hosts that the commits remove or power off."""
+    gate_gaps_by_cluster: dict[ClusterKey, list[GateGap]] = field(default_factory=dict)
+    """The pools that the gate does not hold before or after the commits, for each affected cluster."""
+    application_chart_names: tuple[str, ...] = ()
+    """The changed charts that were not rendered, and are assumed to concern no machine."""
+
+    def is_pool_exempt(self, cluster_key: ClusterKey, pool: Pool | PoolReduction) -> bool:
+        return pool_key(pool.scope, pool.name) in self.exempt_pools_by_cluster.get(cluster_key, ())
+
+
+class NoPoolsError(Exception):
+    """`plan --git` found no control plane or MachineDeployment in the repository, so it has nothing to compare."""
+
+
+def analyze_git_range(
+    folder: str, revision_range: str, helm: str | None = None, unrelated: tuple[str, ...] = ()
+) -> RangeAnalysis:
+    """Compare the manifests at the two ends of `revision_range`, and return the predicted effect on machines.
+
+    `helm` is the Helm executable, if charts are to be rendered. `unrelated` are paths that never concern machines.
+    Raises CommitUnavailable, NoPoolsError, Malformed, BadSettings or YamlLimitExceeded.
+    """
+    with open_git_range(folder, revision_range, helm, unrelated) as trees:
+        if not (_may_have_machines(trees.after) or _may_have_machines(trees.before)):
+            raise NoPoolsError("no control plane or MachineDeployment is applied from this folder")
+        analysis = analyze_range(trees, revision_range)
+
+    uncommitted_paths = find_uncommitted_manifests(folder, revision_range, trees.after)
+    if not uncommitted_paths:
+        return analysis
+
+    command = f"capi-rollout plan --git {shell.quote_word(_base_revision(revision_range))}"
+    note = f"not included: the uncommitted changes to {join_truncated(uncommitted_paths)}. Next: {command}"
+    return replace(analysis, not_checked_messages=(*analysis.not_checked_messages, note))
+
+
+def _base_revision(revision_range: str) -> str:
+    """Return the start of a range: `main` for `main..topic`, and `HEAD` for `..topic`."""
+    return revision_range.partition("..")[0] or "HEAD"
+
+
+def _may_have_machines(tree: Tree) -> bool:
+    """Return whether the tree deploys a pool or a host, or anything that was not rendered and may contain one."""
+    for applier in tree.appliers:
+        if not applier.is_deployed:
+            continue
+        for manifest in applier.objects:
+            is_unsupported_applier = (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
+            if _defines_pools(manifest) or manifest.is_host or is_unsupported_applier:
+                return True
+        if may_have_unread_manifests(applier):
+            return True
+    return False
+
+
+def _defines_pools(manifest: Object) -> bool:
+    """Return whether the object defines pools. A Cluster does so only if it has a `spec.topology`."""
+    if not has_machines(manifest):
+        return False
+    if manifest.is_kind(CLUSTER):
+        return bool(manifest.root.at(*TOPOLOGY_PATH))
+    return True
+
+
+def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
+    """Predict what the range does to machines from its two loaded trees. `revision_range` is the range as typed."""
+    # Compare only what is deployed, and not, for example, a folder of examples.
+    after = trees.after.with_checked_appliers(reached=True)
+    before = trees.before.with_checked_appliers(reached=True)
+    base_revision = _base_revision(revision_range)
+
+    # 1. Find the machines that are replaced or deleted.
+    rollouts = find_replaced_pools(after, before)
+    reductions = find_pool_reductions(after, before)
+    host_losses = hosts.find_host_losses(after, before)
+    machine_changes = MachineChanges(
+        after, before, rollouts_by_cluster=rollouts, reductions_by_cluster=reductions, host_losses=host_losses
+    )
+
+    # 2. Check whether the gate holds their pools.
+    coverage = _read_gate_coverage(after, before, clusters={*rollouts, *reductions})
+
+    # 3. Find the changes whose effect is unknown.
+    tracer = _trace_changed_files(trees, machine_changes, base_revision)
+    # This adds a doubt to `tracer` for each removed gate, so it must run before the findings are collected.
+    gate_notices = list(report_gate_changes(after, before, tracer))
+
+    missing_templates = list(find_missing_templates(after, before, rollouts))
+    relevant_findings, unrelated_finding_count = collect_findings(tracer, base_revision, rollouts, missing_templates)
+    notices = _build_notices(relevant_findings, machine_changes, coverage)
+    for cluster, changes in rollouts.items():
+        gate_notices += late_gate_notices(coverage.gaps_after[cluster], coverage.gaps_before[cluster], changes)
+
+    return RangeAnalysis(
+        revision_range=revision_range,
+        rollouts_by_cluster=rollouts,
+        notices=sort_by_severity((*notices, *gate_notices)),
+        worker_order_by_gated_cluster=coverage.gated_clusters,
+        reductions_by_cluster=reductions,
+        unevaluated_by_cluster=_doubt_names_by_cluster(tracer.doubts),
+        exempt_pools_by_cluster=coverage.exempt_pools,
+        unchecked_templates=_unchecked_templates_by_cluster(missing_templates),
+        parameters_by_cluster={cluster: read_run_parameters(after, cluster) for cluster in rollouts},
+        not_checked_messages=(
+            *summarize_unchecked_briefly(after.skipped_check_findings),
+            *_follow_up_notes(unrelated_finding_count, tracer, revision_range),
+        ),
+        gate_gaps_by_cluster=coverage.all_gaps,
+        application_chart_names=tuple(map(shell.escape_non_utf8, sorted(tracer.files_by_application_chart))),
+        file_classifications=tuple(tracer.classify_files()),
+        deleted_host_names=_deleted_host_names(host_losses),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _GateCoverage:
+    """How the gate covers each cluster that the range affects. A gap is a pool that the gate does not hold."""
+
+    gaps_after: dict[ClusterKey, list[GateGap]]
+    gaps_before: dict[ClusterKey, list[GateGap]]
+    all_gaps: dict[ClusterKey, list[GateGap]]
+    """The gaps at either end of the range. Both count, because the gate and the pools may be applied in any order."""
+    gated_clusters: PoolNamesByCluster
+    """The clusters that are in enforce mode at both ends, each with its `workerOrder`."""
+    exempt_pools: PoolNamesByCluster
+
+
+def _build_notices(
+    relevant_findings: list[VerifyFinding], changes: MachineChanges, coverage: _GateCoverage
+) -> list[Insight]:
+    """Return the errors and warnings about rule violations, deleted machines and upgrades, in this order."""
+    unique_findings = distinct_findings(
+        relevant_findings, changes.rollouts_by_cluster, gated=coverage.gated_clusters, exempt=coverage.exempt_pools
+    )
+    notices = [
+        notice_from_verify_finding(finding)
+        for finding in redirect_to_config_file(unique_findings, changes.after.document_cache)
+    ]
+
+    notices += removal_notices(
+        changes.after,
+        changes.before,
+        changes.reductions_by_cluster,
+        gaps=coverage.all_gaps,
+        exempt=coverage.exempt_pools,
+    )
+    for cluster, pool_changes in changes.rollouts_by_cluster.items():
+        notices += version_upgrade_notices(pool_changes, gated=cluster in coverage.gated_clusters)
+    return notices
+
+
+def _doubt_names_by_cluster(doubts: Iterable[Doubt]) -> dict[ClusterKey, list[str]]:
+    """Return the objects and files whose effect is unknown, each once per cluster."""
+    pairs = [(doubt.cluster_key, shell.escape_non_utf8(doubt.subject_name)) for doubt in doubts]
+    return group_pairs(dict.fromkeys(pairs))
+
+
+def _unchecked_templates_by_cluster(templates: Iterable[MissingTemplate]) -> dict[ClusterKey, list[str]]:
+    """Return the newly referenced templates that the repository lacks, but that may be applied from elsewhere."""
+    by_cluster: dict[ClusterKey, list[str]] = {}
+    for template in templates:
+        if template.is_new and template.finding.severity is Severity.WARNING:
+            by_cluster.setdefault(template.cluster_key, []).append(str(template.reference))
+    return by_cluster
+
+
+def _trace_changed_files(trees: GitRange, changes: MachineChanges, base_revision: str) -> ChangeTracer:
+    """Follow each changed file to the objects that it changes, and add a doubt for the hosts that may be lost."""
+    tracer = ChangeTracer(trees, changes)
+    tracer.trace_changes()
+    for loss in changes.host_losses:
+        if loss.prune_outcome is not PruneOutcome.KEPT:
+            finding = hosts.report_host_loss(loss, base_revision)
+            tracer.add_doubt(_host_doubt(finding), loss.hosts)
+    return tracer
+
+
+def _deleted_host_names(losses: Iterable[hosts.HostLoss]) -> tuple[str, ...]:
+    names: list[str] = []
+    for loss in losses:
+        if loss.prune_outcome is PruneOutcome.DELETED:
+            names += map(str, loss.hosts)
+    return tuple(dict.fromkeys(names))
+
+
+def _host_doubt(finding: VerifyFinding) -> Doubt:
+    """Return a doubt about lost hosts, because the tree does not show which machines they have."""
+    return Doubt(
+        subject_name=finding.subject,
+        location=finding.place,
+        message=finding.description,
+        changed_files=frozenset(),
+        is_always_reported=True,
+        finding=finding,
+    )
+
+
+def _read_gate_coverage(after: Tree, before: Tree, clusters: set[ClusterKey]) -> _GateCoverage:
+    gaps_after = find_gaps_by_cluster(after, clusters)
+    gaps_before = find_gaps_by_cluster(before, clusters)
+    all_gaps = {cluster: gaps_after[cluster] + gaps_before[cluster] for cluster in gaps_after}
+    return _GateCoverage(
+        gaps_after=gaps_after,
+        gaps_before=gaps_before,
+        all_gaps=all_gaps,
+        gated_clusters=find_gated_clusters(after, before, all_gaps),
+        exempt_pools={cluster: read_list_parameter(after, cluster, "exempt") for cluster in clusters},
+    )
+
+
+def _follow_up_notes(hidden_count: int, tracer: ChangeTracer, revision_range: str) -> Iterator[str]:
+    """Yield a note on each thing that the plan leaves out, with the command that shows more."""
+    if hidden_count:
+        text = f"not shown: {format_count(hidden_count, 'finding')} that this change neither causes nor needs"
+        yield f"{text}. Next: capi-rollout verify ."
+
+    plan_command = f"capi-rollout plan --git {shell.quote_word(revision_range)}"
+    if any(doubt.needs_helm for doubt in tracer.doubts):
+        yield f"not rendered: a chart of this repository. Next: {plan_command} --helm"
+
+    if _may_be_unrelated(tracer.doubts):
+        advice = f"list it under `unrelated` in {settings.SETTINGS_FILE}, in an earlier commit"
+        yield f"if a path never concerns machines, {advice}. Next: {plan_command} --files"
+
+
+def _may_be_unrelated(doubts: Collection[Doubt]) -> bool:
+    """Return whether the user could silence one of the doubts by listing its path as `unrelated`.
+
+    That is not advised for a file that also changes a Cluster API object or a host, nor for a chart that `--helm`
+    would render.
+    """
+    machine_files: set[str] = set()
+    for doubt in doubts:
+        if doubt.is_always_reported:
+            machine_files.update(doubt.changed_files)
+
+    for doubt in doubts:
+        concerns_machines = doubt.is_always_reported or not machine_files.isdisjoint(doubt.changed_files)
+        if not concerns_machines and not doubt.needs_helm:
+            return True
+    return False

@@ -1,0 +1,87 @@
+"""The config files of a tree, and the files that `export` has generated from them.
+
+A config file is read as plain YAML, which also works for an earlier commit and for an invalid file.
+
+A finding normally suggests opening its file in an editor. The next `export` would overwrite an edit of a generated
+file, so the user has to edit rollout.yaml and export again.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from pathlib import PurePath
+
+from workflows.gitops.findings import VerifyFinding, edit_command
+from workflows.gitops.repository.documents import DocumentCache
+from workflows.terminal import shell
+from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.yamls.located import YamlNode
+
+CONFIG_FILE = "rollout.yaml"
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterEntry:
+    """One item of the `clusters` list in a rollout.yaml."""
+
+    config_document: YamlNode
+    """The whole document, whose top-level keys are the defaults for every cluster."""
+    node: YamlNode
+
+    @property
+    def name(self) -> str:
+        return self.node.text("name")
+
+    @property
+    def namespace(self) -> str:
+        return self.node.text("namespace") or "default"
+
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+    def find_setting(self, *path: str) -> YamlNode | None:
+        """Return the cluster's value of a key, or else the top-level one."""
+        return self.node.at(*path) or self.config_document.at(*path)
+
+    def is_setting_enabled(self, *path: str) -> bool:
+        setting = self.find_setting(*path)
+        return setting is not None and bool(setting.value)
+
+
+def find_cluster_entries(documents: Iterable[YamlNode]) -> Iterator[ClusterEntry]:
+    """Yield the named clusters of every rollout.yaml.
+
+    A file of that name with a `kind` is a manifest, and is skipped.
+    """
+    for document in documents:
+        if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
+            yield from (ClusterEntry(document, node) for node in document.items("clusters") if node.text("name"))
+
+
+def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: DocumentCache) -> list[VerifyFinding]:
+    """Return the findings. Those that would open a generated file open the config file and export it instead."""
+    is_generated_file = cache(partial(is_generated, document_cache))
+    redirected = []
+    for finding in findings:
+        if finding.next_command == edit_command(finding.place) and is_generated_file(finding.place.path):
+            finding = replace(finding, next_command=_edit_and_export(finding.place.path))
+        redirected.append(finding)
+    return redirected
+
+
+def is_generated(document_cache: DocumentCache, path: str) -> bool:
+    text = document_cache.read_text(path) or ""
+    return text.startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
+
+
+def _edit_and_export(generated_path: str) -> str:
+    """Return a command that edits and exports the nearest rollout.yaml above the file, or else the one in `.`."""
+    parents = PurePath(os.path.abspath(generated_path)).parents
+    candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in parents)
+    config_file = next(filter(os.path.isfile, candidates), CONFIG_FILE)
+    return f"${{EDITOR:-vi}} {shell.quote_path(config_file)} && {export_command(config_file)}"
+
+
+def export_command(config_file: str) -> str:
+    return "capi-rollout export" + ("" if config_file == CONFIG_FILE else f" --site {shell.quote_path(config_file)}")

@@ -1,0 +1,9 @@
+"""The rules of `verify`: pure functions that take a tree and yield findings. `rule_sets` lists them all.
+
+Most rules loop over `tree.checked_objects`, which pairs each object with its applier. `applier.manifest` is the Argo CD
+Application or Flux object, and None for a plain folder. A rule about a change also takes the earlier tree (`before`)
+and its commit's name (`since`). A new rule also needs its id in `findings.RULES`.
+
+`successors` checks versions, images and Talos configurations. `pruned` and `teardown` report the commits that prune a
+pool, a Namespace, a CRD or a protection.
+"""

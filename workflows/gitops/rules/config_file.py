@@ -1,0 +1,304 @@
+"""The rules about `rollout.yaml`: it loads, keeps its safeguards, and names the clusters of the tree.
+
+Loading reads its patch files, but does not import its hooks.
+
+A safeguard, such as `protect`, is reported if it is off only because its key is missing.
+A key that is explicitly `false` is the user's choice, and is not reported.
+
+A misspelt cluster name or namespace leaves the real cluster without a gate.
+An entry is an item of `clusters` in `rollout.yaml`. An entry without a Cluster is normal, and so is a Cluster without
+an entry. Only both together suggest a typo. A deployed cluster without an entry is *uncovered*.
+A cluster may also be defined in a source that was not read, such as a remote Helm chart.
+The inputs of such a source have no known schema, so they are searched as text for the cluster's name.
+"""
+
+import errno
+import os
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from guards.core.wording import join_truncated
+from guards.kube.access import CLUSTER
+from workflows.gitops.appliers.model import Applier
+from workflows.gitops.clusters.pairs import find_cluster_name
+from workflows.gitops.findings import Severity, VerifyFinding, edit_command, make_error, make_warning
+from workflows.gitops.inputs import may_have_unread_manifests, read_applier_inputs, read_object_inputs
+from workflows.gitops.objects import may_be_same_namespace
+from workflows.gitops.repository.config_files import (
+    CONFIG_FILE,
+    ClusterEntry,
+    export_command,
+    find_cluster_entries,
+    is_generated,
+)
+from workflows.gitops.repository.files import FilteredFiles, UnreadableFile
+from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
+from workflows.gitops.tree import CLUSTERCTL_VARIABLE, Tree
+from workflows.site.config_file import SiteError, error_places, read_document
+from workflows.site.model import load
+from workflows.site.shorthand import PATCHES_KEY
+from workflows.yamls.header import TEMPLATE_PATH
+from workflows.yamls.located import SourceLocation, YamlNode
+
+_CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
+_MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
+
+_ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")
+"""The keys without which enforce mode can lose data."""
+_PRECONDITIONS = (
+    "references",
+    "hosts",
+    "talosctl",
+    "images",
+    "localVolumes",
+    "allVolumes",
+    "disruptionBudgets",
+    "workloads",
+)
+_SAFEGUARD_KEYS = (
+    "enforce",
+    "protect",
+    "tryHooks",
+    "storage",
+    "checks",
+    *(f"preconditions.{key}" for key in _PRECONDITIONS),
+)
+
+
+def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
+    for path in tree.paths:
+        if _is_config(tree, path):
+            yield from find_load_problems(tree, path)
+
+
+def find_load_problems(tree: Tree, path: str) -> list[VerifyFinding]:
+    """Load a config file as `export` does, but from the tree, which may be a commit."""
+    if not tree.document_cache.file_reader.exists(path):
+        return []
+    read_file = partial(_read_file, tree)
+    try:
+        config = read_document(Path(path), read_file)
+        if problems := list(_check_patch_files(tree, config)):
+            return problems
+        load(path, for_export=True, read_file=read_file)
+    except UnreadableFile:
+        return []  # the document cache reports it, and `export` may still be able to read it
+    except SiteError as error:
+        return [_report_load_error(tree, path, error)]
+    return []
+
+
+def _report_load_error(tree: Tree, path: str, error: SiteError) -> VerifyFinding:
+    places = error_places(error) or (SourceLocation(path, 1),)
+    # A mistake in the config file goes before one in a patch file, so that `verify rollout.yaml` shows it.
+    place = min(places, key=lambda place: place.path != path)
+    for syntax_error in tree.document_cache.findings_by_path.get(place.path, ()):
+        if places == (syntax_error.place,):  # reuse that finding, because equal findings are shown once
+            return replace(syntax_error, severity=Severity.ERROR)
+
+    reasons = "; ".join(line.strip() for line in str(error).splitlines())
+    return make_error("malformed", "config file", place, f"does not load: {reasons}")
+
+
+def _read_file(tree: Tree, path: Path) -> str:
+    text = tree.document_cache.file_reader.read_text(str(path))
+    if text is None:
+        raise FileNotFoundError(errno.ENOENT, "not a file of this tree")
+    return text
+
+
+def _is_config(tree: Tree, path: str) -> bool:
+    """Return whether the file is this tool's config file, since other tools use the name `rollout.yaml` too.
+
+    The raw text is searched, because the file may not be valid YAML. An emptied file is known only by its export.
+    """
+    if os.path.basename(path) != CONFIG_FILE:
+        return False
+    text = tree.document_cache.read_text(path) or ""
+    if _MANIFEST_KEY.search(text) or tree.document_cache.read_objects(path):
+        return False
+    return bool(_CONFIG_KEY.search(text)) or _has_export_beside(tree, path)
+
+
+def _has_export_beside(tree: Tree, config_path: str) -> bool:
+    template_path = Path(config_path).parent / TEMPLATE_PATH
+    return is_generated(tree.document_cache, str(template_path))
+
+
+def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
+    """Yield a finding for each patch file that is missing, unreadable or outside the repository."""
+    folder = Path(config.place.path).parent
+    for entry in _find_patch_entries(config):
+        if not entry.at("file"):
+            continue
+        path = str(folder / entry.text("file"))
+        try:
+            is_invalid_path = "\0" in path  # no file name can contain a NUL character
+            if is_invalid_path or tree.document_cache.file_reader.read_text(path) is None:
+                text = f"the patch {path} is not a file of this tree"
+                yield make_error("malformed", "config file", entry.place, text)
+        except UnreadableFile as error:
+            text = f"is not verified: {path} cannot be read ({error})"
+            yield make_warning("unread", "config file", entry.place, text)
+
+
+def _find_patch_entries(node: YamlNode) -> Iterator[YamlNode]:
+    yield from node.items(PATCHES_KEY)
+    for child in (*node.entries().values(), *node.items()):
+        yield from _find_patch_entries(child)
+
+
+def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
+    """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
+    earlier = {
+        (entry.config_document.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)
+    }
+    for entry in find_cluster_entries(tree.documents):
+        old = earlier.get((entry.config_document.place.path, str(entry)))
+        if old is None or _chooses_watch_mode(entry):
+            continue
+
+        enabled_before = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split("."))]
+        if keys := [key for key in enabled_before if _is_unset(entry, key)]:
+            text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
+            yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
+
+
+def describe_unset_safeguards(tree: Tree) -> Iterator[str]:
+    """Yield a note on the important safeguards that the config file does not mention.
+
+    These are not findings, because a valid config file of an earlier release lacks the keys too.
+    """
+    clusters: dict[str, list[str]] = {}
+    for entry in find_cluster_entries(tree.documents):
+        expected = _ESSENTIAL_KEYS if entry.is_setting_enabled("enforce") else ("enforce",)
+        if keys := [key for key in expected if _is_unset(entry, key)]:
+            clusters.setdefault(", ".join(keys), []).append(str(entry))
+
+    for missing, names in clusters.items():
+        yield f"not set, and so off for {join_truncated(names)}: {missing} (docs/configuration.md)"
+
+
+def _chooses_watch_mode(entry: ClusterEntry) -> bool:
+    return entry.find_setting("enforce") is not None and not entry.is_setting_enabled("enforce")
+
+
+def _is_unset(entry: ClusterEntry, key: str) -> bool:
+    if key == "preconditions.localVolumes" and entry.is_setting_enabled("preconditions", "allVolumes"):
+        return False  # allVolumes includes the local volumes
+    return entry.find_setting(*key.split(".")) is None
+
+
+class ClusterName(NamedTuple):
+    """The namespace and name of a cluster. An empty namespace matches any."""
+
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return "/".join(filter(None, self))
+
+    def matches(self, other: "ClusterName") -> bool:
+        return self.name == other.name and may_be_same_namespace(self.namespace, other.namespace)
+
+    def is_among(self, others: Iterable["ClusterName"]) -> bool:
+        return any(self.matches(other) for other in others)
+
+
+def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
+    """Yield a finding for each entry whose cluster the tree lacks, if the tree applies a cluster that has no entry."""
+    entries = {ClusterName(entry.namespace, entry.name): entry.node for entry in find_cluster_entries(tree.documents)}
+    if not entries:
+        return
+
+    occurrences = list(_find_clusters(tree))
+    known_clusters = {cluster for cluster, _ in occurrences}
+    deployed_clusters = {cluster for cluster, is_deployed in occurrences if is_deployed}
+    uncovered = [cluster for cluster in sorted(deployed_clusters) if not cluster.is_among(entries)]
+    if not uncovered:
+        return
+
+    for configured, entry in entries.items():
+        if not configured.is_among(known_clusters):
+            yield _report_missing_cluster(tree, configured, entry, uncovered)
+
+
+def _report_missing_cluster(
+    tree: Tree, configured: ClusterName, entry: YamlNode, uncovered: list[ClusterName]
+) -> VerifyFinding:
+    is_name_right = any(cluster.name == configured.name for cluster in uncovered)
+    key = "namespace" if is_name_right else "name"
+    node, _ = entry.find_nearest(key)
+    place = node.place
+    uncovered_names = join_truncated([str(cluster) for cluster in uncovered])
+    text = (
+        f"is not in this tree, and no entry names {uncovered_names}, which therefore has no gate; "
+        f"correct the {key}, or add an entry"
+    )
+
+    # The entry may be right if a variable expands to its name, or if a source that is not read defines its cluster.
+    has_variable = any(CLUSTERCTL_VARIABLE in name or "{{" in name for name in map(str, uncovered))
+    is_unsure = has_variable or _may_be_in_unread_source(tree, configured.name)
+    if is_unsure:
+        text += ", unless it comes from a source that is not read"
+
+    command = f"{edit_command(place)} && {export_command(place.path)}"
+    make_finding = make_warning if is_unsure else make_error
+    return make_finding("cluster-name", f"Cluster {configured}", place, text, next=command)
+
+
+def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:
+    """Yield each cluster that has a Cluster or a pool here, and whether it is deployed.
+
+    An exported pool does not count, because it has its cluster's name from the config file.
+    """
+    for applier, item in tree.applied_objects:
+        is_handwritten_pool = item.is_pool and not is_generated(tree.document_cache, item.file_path)
+        names_cluster = item.is_kind(CLUSTER) or is_handwritten_pool
+        if names_cluster and (name := find_cluster_name(tree, (applier, item))):
+            yield ClusterName(item.namespace or applier.default_namespace, name), applier.is_deployed
+
+
+def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
+    """Return whether the cluster may be defined in something that `verify` did not read.
+
+    A chart counts only if its files, values or release mention the cluster's name.
+    """
+    files = tree.document_cache.file_reader
+    has_excluded_files = isinstance(files, FilteredFiles) and bool(files.excluded_paths)
+    if has_excluded_files or any(not source.is_chart for source in tree.external_sources):
+        return True
+
+    for broken_file in tree.document_cache.findings_by_path:
+        text = tree.document_cache.read_text(broken_file)
+        if not text or cluster_name in text:
+            return True
+
+    unsupported_appliers = (
+        manifest for _, manifest in tree.applied_objects if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
+    )
+    for manifest in unsupported_appliers:
+        if manifest.kind == "GitRepo":  # Fleet applies a repository, which may define anything
+            return True
+        inputs_text = repr((manifest.name, read_object_inputs(tree, manifest)))
+        if cluster_name in inputs_text:
+            return True
+
+    return any(_may_create_cluster(tree, applier, cluster_name) for applier in tree.appliers)
+
+
+def _may_create_cluster(tree: Tree, applier: Applier, cluster_name: str) -> bool:
+    """Return whether the part of an Application or Kustomization that was not rendered may define this cluster."""
+    has_error = any(problem.severity is Severity.ERROR for problem in applier.findings)
+    if has_error or any(build.has_remote_source for build in applier.builds):
+        return True
+    if not may_have_unread_manifests(applier):
+        return False
+    if applier.manifest and applier.manifest.name in cluster_name:
+        return True
+    inputs_text = repr(read_applier_inputs(tree, applier))
+    return cluster_name in inputs_text

@@ -1,0 +1,234 @@
+"""Load a GitOps repository and evaluate every `verify` rule against it and against its changes since a commit.
+
+`verify_folder` proceeds in this order:
+
+1. Load the working directory as a tree, without the excluded files.
+2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads.
+3. If anything differs from the `--since` commit, load that commit as a second tree, and run `CHANGE_RULES`. If the
+   commit is missing, the report says so, and still has the other findings.
+4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
+
+A *tree* is the repository's content at one revision. An *applier* is an Argo CD Application, a Flux object or a plain
+folder that applies manifests to a cluster.
+
+Object and change rules run in two *passes*: first for the appliers that the repository deploys, and then for the
+undeployed rest, such as a folder of samples. Errors of the second pass become warnings. `Tree.checked_appliers` holds
+the appliers of the current pass.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+
+from guards.judge.findings import summarize_unchecked
+from workflows.gitops.findings import Severity, VerifyFinding
+from workflows.gitops.loading import load_tree
+from workflows.gitops.repository.commits import Commit
+from workflows.gitops.repository.config_files import redirect_to_config_file
+from workflows.gitops.repository.documents import DocumentCache
+from workflows.gitops.repository.files import FilteredFiles, Worktree
+from workflows.gitops.repository.git import CommitUnavailable, Repository
+from workflows.gitops.repository.settings import read_settings
+from workflows.gitops.rules import config_file
+from workflows.gitops.rules.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
+from workflows.gitops.tree import Tree
+
+NOT_APPLIED_SUFFIX = "; nothing in this tree applies it"
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyReport:
+    """The result of verify: findings sorted by file and line, and counts of what was checked."""
+
+    findings: tuple[VerifyFinding, ...]
+    file_count: int
+    checked_object_count: int
+    """The number of objects that `verify` checked.
+
+    Objects that the repository contains but never deploys are not counted.
+    """
+    comparison_error: str = ""
+    """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
+    fetch_command: str = ""
+    """The git command that fetches the `--since` commit, if the clone lacks it."""
+    is_unchanged: bool = False
+    """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
+    undeployed_object_count: int = 0
+    """The number of objects that are of a checked kind, but that nothing in the repository deploys."""
+    excluded_file_count: int = 0
+    """The number of YAML files that the user excluded."""
+    omitted_finding_count: int = 0
+    """The number of findings that are omitted because they are outside the files named on the command line."""
+    unverified_paths: tuple[str, ...] = ()
+    """The files named on the command line that are not YAML files which the repository uses."""
+
+    skipped_check_messages: tuple[str, ...] = ()
+    """A line for each rule that lacked an input, such as the network or talosctl."""
+    unset_safeguard_messages: tuple[str, ...] = ()
+    """Lines about the safeguards that a config file does not mention."""
+
+    def count_findings(self, level: Severity) -> int:
+        return sum(1 for finding in self.findings if finding.severity is level)
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyOptions:
+    """The options of `verify`."""
+
+    base_revision: str = "HEAD"
+    """The commit to compare with."""
+    exclude_patterns: tuple[str, ...] = ()
+    selected_paths: frozenset[str] = frozenset()
+    """The files to report on. If empty, all files are reported on."""
+    helm_path: str | None = None
+    """The path of helm, or None if charts are not to be rendered."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Comparison:
+    """The result of comparing the tree with the `--since` commit."""
+
+    findings: tuple[VerifyFinding, ...] = ()
+    is_unchanged: bool = False
+    error: str = ""
+    fetch_command: str = ""
+
+
+def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyReport:
+    """Run all `verify` rules on the GitOps repository in `folder`, and return the report.
+
+    Raises BadSettings for an invalid settings file, and YamlLimitExceeded if the repository exceeds a resource limit.
+    """
+    options = options or VerifyOptions()
+    repository: Repository | None = None
+    with suppress(CommitUnavailable):
+        repository = Repository(folder)
+
+    worktree = Worktree(repository.root_path if repository else None)
+    exclude_patterns = (*options.exclude_patterns, *read_settings(worktree, folder).exclude)
+    if repository:
+        files = FilteredFiles(worktree, folder, exclude_patterns, repository.is_trackable)
+    else:
+        files = FilteredFiles(worktree, folder, exclude_patterns)
+    document_cache = DocumentCache(files)
+    tree = _load_tree_with_git(document_cache, folder, repository, options.helm_path)
+
+    findings = _tree_findings(tree)
+    try:
+        comparison = _compare_with_commit(tree, folder, repository, exclude_patterns, options)
+    finally:
+        if repository:
+            repository.close()
+    findings += comparison.findings
+
+    selected_findings = findings
+    if options.selected_paths:
+        selected_findings = [finding for finding in findings if finding.place.path in options.selected_paths]
+    known_paths = {*tree.paths, *tree.used_files, *files.excluded_paths}
+    return VerifyReport(
+        findings=tuple(redirect_to_config_file(_sort_and_deduplicate(selected_findings), document_cache)),
+        file_count=len(tree.paths),
+        checked_object_count=len(_checked_object_keys(tree, deployed=True)),
+        comparison_error=comparison.error,
+        fetch_command=comparison.fetch_command,
+        is_unchanged=comparison.is_unchanged,
+        undeployed_object_count=len(_checked_object_keys(tree, deployed=False)),
+        excluded_file_count=len(files.excluded_paths),
+        omitted_finding_count=len(set(findings)) - len(set(selected_findings)),
+        unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
+        skipped_check_messages=tuple(summarize_unchecked(tree.skipped_check_findings)),
+        unset_safeguard_messages=tuple(config_file.describe_unset_safeguards(tree)),
+    )
+
+
+def _load_tree_with_git(
+    document_cache: DocumentCache, folder: str, repository: Repository | None, helm_path: str | None
+) -> Tree:
+    if repository is None:
+        return load_tree(document_cache, folder, top=None, remotes=set(), helm=helm_path)
+
+    tree = load_tree(document_cache, folder, repository.root_path, repository.remote_urls(), helm_path)
+    tree.stores_plaintext = repository.stores_plaintext
+    tree.is_trackable = repository.is_trackable
+    return tree
+
+
+def _tree_findings(tree: Tree) -> list[VerifyFinding]:
+    findings = list(_run_rules(tree, OBJECT_RULES))
+    for rule in FILE_RULES:
+        findings += rule(tree)
+    findings += config_file.check_config_loads(tree)
+    return findings
+
+
+def _compare_with_commit(
+    tree: Tree, folder: str, repository: Repository | None, exclude_patterns: tuple[str, ...], options: VerifyOptions
+) -> _Comparison:
+    """Run the change rules. If git fails partway, return its error with the findings up to that point."""
+    findings: list[VerifyFinding] = []
+    try:
+        # If `repository` is None, opening it fails again here, and the report then says why.
+        commit = Commit(repository or Repository(folder), options.base_revision)
+        if not commit.changed_file_names and not commit.repository.list_untracked_files():
+            return _Comparison(is_unchanged=True)
+        findings += _change_findings(tree, commit, exclude_patterns, options)
+    except CommitUnavailable as error:
+        return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch_command)
+    return _Comparison(tuple(findings))
+
+
+def _change_findings(
+    tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions
+) -> Iterator[VerifyFinding]:
+    """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
+    files = FilteredFiles(commit, tree.folder, exclude_patterns)
+    document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
+    base_tree = _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
+    rules: tuple[Rule, ...] = tuple(
+        partial(rule, before=base_tree, since=options.base_revision) for rule in CHANGE_RULES
+    )
+    return _run_rules(tree, rules)
+
+
+def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[VerifyFinding]:
+    """Run the `verify` rules on the repository and yield their findings.
+
+    For a manifest that neither Argo CD nor Flux applies, errors are downgraded to warnings. Such a manifest may be a
+    sample, or be applied from outside this repository.
+    """
+    rules = tuple(rules)
+    for is_deployed in (True, False):
+        selected_tree = tree.with_checked_appliers(reached=is_deployed)
+        for rule in rules:
+            for finding in rule(selected_tree):
+                yield finding if is_deployed else _as_warning(finding)
+
+
+def _as_warning(finding: VerifyFinding) -> VerifyFinding:
+    if finding.severity is Severity.WARNING:
+        return finding
+    return replace(finding, severity=Severity.WARNING, description=f"{finding.description}{NOT_APPLIED_SUFFIX}")
+
+
+def _checked_object_keys(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
+    """Return a key for each checked object. Objects of the same name in different folders count separately."""
+    return {
+        (*resource.key, os.path.dirname(resource.file_path))
+        for applier, resource in tree.applied_objects
+        if resource.is_checked_kind and applier.is_deployed is deployed
+    }
+
+
+def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
+    """Sort the findings and remove duplicates. If one is both an error and a warning, keep the error.
+
+    Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
+    """
+    unique: dict[tuple[object, ...], VerifyFinding] = {}
+    errors_first = sorted(dict.fromkeys(findings), key=lambda finding: finding.severity is Severity.WARNING)
+    for finding in errors_first:
+        text = finding.description.removesuffix(NOT_APPLIED_SUFFIX)
+        unique.setdefault((finding.rule, finding.place, finding.subject, text), finding)
+    return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.description))

@@ -1,1 +1,0 @@
-"""Find what applies the manifests in a GitOps repository."""

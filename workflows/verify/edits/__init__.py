@@ -1,9 +1,0 @@
-"""What an edit of a pool or a template does, as the API server and the controllers decide it.
-
-- webhooks.py finds what the API server rejects, by the schemas and by the rules for each kind.
-- stored.py and kubeadm.py give a spec the form in which a controller compares it.
-- effect.py decides whether machines are replaced.
-
-The rules follow Cluster API 1.14 and the Talos providers. `scripts/cluster record edits` writes schemas.json, and
-records the real controllers' verdicts for the tests.
-"""
