@@ -6,9 +6,10 @@ reaches the cluster.
 """
 
 import base64
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import replace
+from itertools import product
 from typing import TypeVar
 
 from guards.checks.credentials import bearer_authorization
@@ -18,13 +19,13 @@ from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
+from guards.kube.api.permissions import Reviewer
 from guards.kube.api.transport import CERTIFICATE_FAILURE, describe_failure_kind
 from guards.kube.errors import NotFound, Unauthenticated, Unreachable
 from guards.kube.fields import get_str
-from guards.shared.workload_access import HEARTBEAT_ACCESS
-from workflows.connect.accounts import ACCOUNT_NAMESPACE, READER_ACCOUNT, Account
+from guards.shared.workload_access import HEARTBEAT_ACCESS, AccessRule
+from workflows.connect.accounts import ACCOUNT_NAMESPACE, READER_ACCOUNT, Account, describe_grant
 from workflows.connect.kubeconfigs import Credential
-from workflows.connect.rights import find_missing_permissions
 from workflows.connect.workload import WORKLOAD_LIMITS, open_kubeconfig_client
 from workflows.terminal.problem import CommandError
 
@@ -137,3 +138,17 @@ def _verify_reader(client: Client) -> None:
         advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
         message = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored. Next: {advice}"
         raise CommandError(Exit.REFUSED, message) from None
+
+
+def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:
+    """Return each request that a required grant should allow and the account may not make. Raises KubeError."""
+    missing = []
+    for grant in grants:
+        if grant.advisory:
+            continue
+        names = grant.names or ("",)  # an empty name asks about every object
+        for verb, resource, name in product(grant.verbs, grant.resources, names):
+            if not account.allowed(verb, grant.group, resource, grant.namespace, name):
+                denied = replace(grant, verbs=(verb,), resources=(resource,), names=(name,) if name else ())
+                missing.append(describe_grant(denied))
+    return missing

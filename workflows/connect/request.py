@@ -10,8 +10,7 @@ from guards.exits import Exit
 from guards.kube.api.client import Client
 from workflows.connect.accounts import Account, describe_grant, required_accounts
 from workflows.connect.connection import Connector
-from workflows.connect.detect import detect
-from workflows.connect.volumes import list_pool_keys, volume_policy
+from workflows.connect.volumes import detect, list_pool_keys, volume_policy
 from workflows.connect.workload import WorkloadCluster
 from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError

@@ -18,7 +18,7 @@ from guards.kube.errors import KubeError, Unauthenticated
 from guards.shared.naming import talosconfig_key
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, connected_marker_key
 from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
-from workflows.connect.rights import find_missing_permissions
+from workflows.connect.proof import find_missing_permissions
 from workflows.connect.workload import open_kubeconfig_client
 from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site

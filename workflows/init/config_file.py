@@ -1,17 +1,25 @@
-"""Choose the Clusters of a new config file, and create that file."""
+"""Draft a new config file from the chosen Clusters, and create it.
 
-from collections.abc import Callable
+Each Cluster's storage is detected as far as its workload cluster can be reached.
+"""
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
 from guards.kube.ports import Object
+from workflows.connect.volumes import detect
+from workflows.connect.workload import WorkloadCluster
 from workflows.doctor import collect, prerequisites
 from workflows.doctor.checks import sync_period
-from workflows.init import argo, found, management, register, storage, text
+from workflows.init import argo, found, management, text
+from workflows.init import management as register
 from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
@@ -19,6 +27,11 @@ from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote, merge_notes
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
+
+MAX_THREADS = 16
+UNREACHABLE_NOTE = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
+WorkloadAccess = tuple[str | None, str | None]
+"""The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +95,7 @@ def _upgrade_steps(client: Client, path: Path) -> str:
 
 
 def choose_clusters(
-    client: Client, controllers: list[Object], cluster_name: str | None, access: storage.WorkloadAccess = (None, None)
+    client: Client, controllers: list[Object], cluster_name: str | None, access: WorkloadAccess = (None, None)
 ) -> list[Cluster]:
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out.
 
@@ -103,7 +116,7 @@ def choose_clusters(
     if not clusters:
         subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
         raise CommandError(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
-    return storage.add_detected_storage(client, clusters, access)
+    return _add_detected_storage(client, clusters, access)
 
 
 def write_config(path: Path, content: str, then: Callable[[], None] | None = None) -> None:
@@ -133,3 +146,23 @@ def _write_schema(folder: Path) -> None:
     """Write the schema that the config file's first line names, unless that file exists."""
     with suppress(FileExistsError), (folder / SCHEMA_FILE).open("x", encoding="utf-8") as file:
         file.write(schema())
+
+
+def _add_detected_storage(management: Client, clusters: Sequence[Cluster], access: WorkloadAccess) -> list[Cluster]:
+    """Return the Clusters with their storage systems, and with notes about them."""
+    with ThreadPoolExecutor(MAX_THREADS) as threads:
+        return list(threads.map(partial(_detect_storage, management, access), clusters))
+
+
+def _detect_storage(management: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
+    """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
+    if not cluster.is_enforced:
+        return cluster
+    try:
+        with WorkloadCluster(management, cluster.namespace, cluster.name).open_client(*access) as client:
+            detected = detect(client)
+    except (KubeError, CommandError):
+        return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
+    return replace(
+        cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))
+    )

@@ -22,8 +22,8 @@ from guards.shared.values import Reference
 from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.holding.deployments import find_provider_deployments
 from workflows.init import advice, management, talosctl
+from workflows.init.advice import suggest_strategy_edits
 from workflows.init.hosts import note_hosts_without_bmc
-from workflows.init.strategy import suggest_strategy_edits
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.installation import EventBus

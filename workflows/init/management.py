@@ -1,13 +1,27 @@
-"""Questions about what the management cluster has installed. A user with few permissions gets no error."""
+"""What the management cluster has installed. A user with few permissions gets an answer and no error.
 
-from guards.kube.access import WORKFLOW, Kind
+Only the RolloutPermit CRD is installed from here, because kubectl cannot create a CRD and its objects in one apply.
+"""
+
+import json
+from contextlib import suppress
+
+from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
-from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, NAMESPACE, POLICY
+from workflows.doctor.kinds import ALL_NAMESPACES, CRD, DEPLOYMENT, NAMESPACE, POLICY
+from workflows.manifests.admission import crd, objects
 from workflows.site.sections.installation import Argo
 
 DEFAULT_NAMESPACE = Argo().namespace
+
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+"""The annotation without which `kubectl apply` warns about an object that it did not create."""
+MAX_POLLS = 120
+POLL_SECONDS = 0.5
+"""The seconds between two polls of the new CRD."""
 
 
 def list_deployments(client: Client) -> list[Object]:
@@ -47,3 +61,35 @@ def is_namespace_missing(client: Client, namespace: str) -> bool:
     except Forbidden:
         pass
     return False
+
+
+def is_crd_established(client: Client) -> bool:
+    """Return whether kubectl can create RolloutPermits."""
+    try:
+        definition = client.get(CRD, ALL_NAMESPACES, crd.NAME)
+        # kubectl relies on API discovery, which can lag behind the CRD.
+        client.discovered(ROLLOUT_PERMIT.group, ROLLOUT_PERMIT.name)
+    except (NotFound, NotServed, Forbidden):
+        return False
+
+    for condition in get_list(definition, "status", "conditions"):
+        if get_str(condition, "type") == "Established" and get_str(condition, "status") == "True":
+            return not get_str(definition, "metadata", "deletionTimestamp")
+    return False
+
+
+def install_permit_crd(client: Client) -> None:
+    """Create the CRD unless it exists, and wait until it is established. Raises KubeError."""
+    if is_crd_established(client):
+        return
+
+    body = objects.build_crd()
+    body["metadata"]["annotations"][LAST_APPLIED] = json.dumps(body)
+    with suppress(Conflict):
+        client.create(CRD, ALL_NAMESPACES, body)
+
+    for _ in range(MAX_POLLS):
+        if is_crd_established(client):
+            return
+        client.wait(POLL_SECONDS)
+    raise NotServed(f"CRD {crd.NAME} did not become established. Next: kubectl describe crd {crd.NAME}")

@@ -8,7 +8,7 @@ from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
-from workflows.connect.detect import format_storage_entry
+from workflows.connect.volumes import format_storage_entry
 from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
 from workflows.site import EventBus, Image

@@ -2,26 +2,33 @@
 
 Each step wraps `connect`. The operator agrees to all steps at once, so the changes and warnings of `connect` are
 previewed first. If a new warning appears when the step runs, the step fails instead of asking again.
+
+Runs have no access to a cluster that is not connected yet, as with --no-connect. The `doctor` checks that need access
+are then postponed, and do not fail the installation. The config file keeps its preconditions, although they cannot pass
+yet. Without them, a run could erase a volume that it cannot see.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
-from workflows.connect.accounts import describe_grant
+from workflows.connect.accounts import describe_grant, required_accounts
 from workflows.connect.connection import Connector, ConnectPreview
 from workflows.connect.request import ConnectRequest, require_url
 from workflows.connect.workload import WorkloadCluster
+from workflows.doctor.facts import DoctorFacts
 from workflows.install.steps import InstallStep
 from workflows.site import Cluster, Site
 from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote
 from workflows.terminal.problem import CommandError
 from workflows.yamls.header import was_exported_by_a_program
+
+NO_ACCESS_NOTE = "runs lack access, so no rollout can finish until you run `capi-rollout connect`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,3 +157,38 @@ def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRou
 def _reject_warnings(warnings: list[str]) -> None:
     if warnings:
         raise CommandError(Exit.REFUSED, f"the cluster has changed since you agreed: {warnings[0]}")
+
+
+def qualified_names(clusters: Sequence[Cluster]) -> list[str]:
+    return [f"{cluster.namespace}/{cluster.name}" for cluster in clusters]
+
+
+def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> DoctorFacts:
+    """Return a copy of the `doctor` facts without the results that need access to these clusters."""
+    unconnected_names = qualified_names(clusters)
+    secrets: set[str] = set()
+    for cluster in clusters:
+        secrets.update(account.kubeconfig_secret_name for account in required_accounts(facts.site, cluster))
+
+    accesses = []
+    for access in facts.cluster_access:
+        if access.cluster in clusters:
+            accesses.append(replace(access, account_reviews=(), read_error="it awaits `connect`"))
+        else:
+            accesses.append(access)
+
+    health_checks = [
+        result
+        for result in facts.health_check_results
+        if f"{result.namespace}/{result.cluster_name}" not in unconnected_names
+    ]
+    return replace(
+        facts,
+        pending_secret_names=frozenset(secrets),
+        cluster_access=tuple(accesses),
+        health_check_results=tuple(health_checks),
+        volume_surveys={name: survey for name, survey in facts.volume_surveys.items() if name not in unconnected_names},
+        undrained_workloads={
+            name: survey for name, survey in facts.undrained_workloads.items() if name not in unconnected_names
+        },
+    )

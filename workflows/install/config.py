@@ -13,17 +13,20 @@ from tempfile import TemporaryDirectory
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
+from workflows.doctor.checks.gate import check_namespace_label
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
 from workflows.doctor.collect import collect_stored_objects
-from workflows.init import argo, config_file, found, image, register, text
-from workflows.init.storage import WorkloadAccess
+from workflows.doctor.facts import DoctorFacts
+from workflows.init import argo, config_file, found, image, management, text
+from workflows.init.config_file import WorkloadAccess
 from workflows.install.steps import InstallStep
-from workflows.install.summary import summarize_config
 from workflows.safeguards import describe_disabled_safeguards
-from workflows.site import Image, Site
+from workflows.site import Cluster, Image, Site
 from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
@@ -75,7 +78,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
         period = min(period, parse_duration(RECOMMENDED_PERIOD))
 
     # The bundle needs the RolloutPermit CRD, which `install` creates if it applies the manifests.
-    bundle = flags.applies_manifests or register.is_crd_established(client)
+    bundle = flags.applies_manifests or management.is_crd_established(client)
     content = text.site(
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
@@ -88,7 +91,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
 
     write = partial(config_file.write_config, flags.config_path, content)
     facts = collect_stored_objects(client, site)
-    details = (*summarize_config(facts), text.BACKSTOP_NOTE)
+    details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
     step = InstallStep(f"Write {flags.config_path}", write, details)
     return PreparedConfig(site, steps=(step,), notes=(*found.collect_notes(clusters), *argo_settings.notes))
 
@@ -101,7 +104,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     facts = collect_stored_objects(client, site)
-    notes: list[Note] = [f"{flags.config_path}: {line}" for line in summarize_config(facts)]
+    notes: list[Note] = [f"{flags.config_path}: {line}" for line in _summarize_config(facts)]
     notes += describe_disabled_safeguards(site)
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
@@ -142,3 +145,28 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
 
 def _format_image_key(expected_image: Image) -> str:
     return f"image: {json.dumps(expected_image.model_dump(exclude_none=True))}"
+
+
+def _summarize_config(facts: DoctorFacts) -> Iterator[str]:
+    """Yield one line for each cluster, with its provider and mode, and one line for the runs."""
+    site = facts.site
+    for cluster in site.clusters:
+        mode = _describe_mode(facts, cluster)
+        yield f"cluster {cluster.namespace}/{cluster.name}: {site.provider_of(cluster)}, {mode}"
+    yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
+
+
+def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
+    """Return whether the gate will hold the cluster's machines, as a phrase such as "gated"."""
+    if not facts.site.enforces(cluster):
+        return "NOT gated (watch mode)"
+    try:
+        if opt_out := next(check_namespace_label(facts, cluster), None):
+            return f"enforce mode, but {opt_out.message}"
+        if gap := find_control_plane_gap(facts, cluster, applied=False):
+            return f"enforce mode, but {gap}"
+    except KubeError as error:
+        return f"enforce mode, but whether the gate can hold it is unknown: {error}"
+    if cluster.exempt.keys:
+        return f"gated, except for {', '.join(cluster.exempt.keys)}"
+    return "gated"

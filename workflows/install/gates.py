@@ -3,9 +3,13 @@
 All clusters of a namespace share one admission policy, and all clusters of an installation share one WorkflowTemplate.
 Applying a config file that omits a cluster therefore ends that cluster's gate, or leaves it without working runs.
 
-Ending a gate is safe only while its cluster is at rest, which means that no change is pending or in progress.
+Ending a gate is safe only while its cluster is at rest, which means that no change is pending or in progress. While the
+gate holds a change, such as a new Kubernetes version, Cluster API keeps retrying it. If the gate were removed then, the
+control plane and every worker pool could each lose a machine at the same time.
 """
 
+from guards.core.model import Snapshot
+from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind
@@ -18,7 +22,6 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING
 from workflows.install import objects
 from workflows.install.objects import ObjectReference
-from workflows.install.pending import describe_pending_changes
 from workflows.live.reader import create_reader
 from workflows.manifests.metadata import PART_OF_LABELS, RUNNER_ACCOUNT
 from workflows.site import Cluster, Site
@@ -142,3 +145,21 @@ def cluster_target(site: Site, cluster: Cluster) -> Target:
     """Return the target that selects all pools of the cluster."""
     arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
     return build_target(site, namespace=None, arguments=arguments)
+
+
+def describe_pending_changes(snapshot: Snapshot) -> list[str]:
+    """Return why machines might be removed once the gate is gone. Empty only if the cluster is known to be at rest."""
+    scopes = sorted({pool.scope for pool in snapshot.pools})
+    reasons = describe_unfinished(snapshot, scopes)
+    if not snapshot.pools:
+        reasons.append("no pool was found")
+
+    paused_objects = ["the Cluster"] if snapshot.cluster.paused else []
+    for pool in snapshot.pools:
+        paused_objects += pool.paused_object_names
+        if pool.deleting:
+            reasons.append(f"{pool} is being deleted")
+
+    # A paused controller does not report that its machines are outdated.
+    reasons += [f"{name} is paused, which can hide a change" for name in paused_objects]
+    return reasons

@@ -1,9 +1,10 @@
-"""The step of `install` that applies the exported manifests with kubectl."""
+"""The steps of `install` that export the manifests into the overlay folder, and apply them with kubectl."""
 
 import re
 import shlex
 import shutil
 import subprocess
+from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
@@ -14,15 +15,55 @@ from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import DoctorFacts
+from workflows.exporter.changes import Change
+from workflows.exporter.for_commands import export_files
+from workflows.exporter.gate_notes import crd_install_note
 from workflows.exporter.overlay import BUNDLE_FOLDER
-from workflows.init import register
+from workflows.init import management
 from workflows.install import gates, objects
 from workflows.install.steps import InstallStep
+from workflows.site import Site
 from workflows.terminal.console import print_message
+from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
 KUBECTL_TIMEOUT_SECONDS = 300
 """The seconds after which kubectl counts as hung."""
+
+
+def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:
+    """Return the step that writes the files, unless they are up to date, and the notes of `export`.
+
+    `applies` is whether `install` will also apply the files.
+    """
+    export = export_files(site, path.parent, check=True)
+    if not export.has_image:
+        raise CommandError(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
+
+    todos = [todo.text().rstrip() for todo in export.todos]
+    # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would miss some objects.
+    would_apply_partly = applies and bool(todos)
+    # This is refused even with --no-apply: a binding whose RolloutPermit is in another namespace rejects every update.
+    would_move_objects = any(todo.moved for todo in export.todos)
+    if would_apply_partly or would_move_objects:
+        raise CommandError(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
+
+    notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
+    notes = [note for note in notes if note and note != crd_install_note(path.parent)]  # `install` creates the CRD
+    if not export.changes:
+        return [], notes
+
+    def write() -> None:
+        export_files(load_site(path, for_export=True), path.parent, check=False)
+
+    details = _describe_changes(export.changes)
+    return [InstallStep(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
+
+
+def _describe_changes(changes: Collection[Change]) -> tuple[str, ...]:
+    if all(change.old is None for change in changes):
+        return (f"create {len(changes)} files",)
+    return tuple(f"{change.verb} {change.path}" for change in changes)
 
 
 def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str | None) -> InstallStep:
@@ -84,7 +125,7 @@ def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | N
     manifests = _run_kubectl(["kustomize", str(folder.absolute())])
     gates.require_safe_apply(client, facts)  # a commit may have arrived while the operator was reading
     if facts.site.enforced:
-        register.install_permit_crd(client)
+        management.install_permit_crd(client)
 
     connection_flags = ["--kubeconfig", kubeconfig] if kubeconfig else []
     if client.connection.context != IN_CLUSTER:

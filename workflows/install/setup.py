@@ -26,8 +26,8 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
 from workflows.holding.deployments import format_version
-from workflows.init import event_bus, management
-from workflows.install import access, config, export, gates, manifests, sync_period, unconnected
+from workflows.init import argo, management
+from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import InstallStep
 from workflows.manifests.metadata import PART_OF_LABELS
 from workflows.site import Cluster, Site
@@ -81,7 +81,7 @@ def plan_install(
     site = prepared_config.site
     root = flags.config_path.parent
 
-    export_steps, export_notes = export.export_steps(site, flags.config_path, applies=flags.applies_manifests)
+    export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies_manifests)
     template = build_template(site) if site.has_hooks else None
     facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
@@ -104,8 +104,8 @@ def plan_install(
     unconnected_clusters: list[Cluster] = []
     if not route:
         unconnected_clusters = stored_access.find_unconnected_clusters(client, site)
-    for name in unconnected.qualified_names(unconnected_clusters):
-        notes.append(ClusterNote(name, unconnected.NO_ACCESS_NOTE))
+    for name in access.qualified_names(unconnected_clusters):
+        notes.append(ClusterNote(name, access.NO_ACCESS_NOTE))
     return InstallPlan(site, steps, notes, unconnected_clusters)
 
 
@@ -114,7 +114,7 @@ def _require_installable(
 ) -> list[str]:
     """Raise `CommandError` if the installation could not work, or would damage one that exists. Return the warnings."""
     site = facts.site
-    facts_before_connecting = unconnected.postpone_access_checks(facts, site.enforced)
+    facts_before_connecting = access.postpone_access_checks(facts, site.enforced)
     version_warnings = _require_supported_versions(facts_before_connecting, flags.config_path)
     if site.enforced and not management.supports_admission_policies(client):
         raise CommandError(Exit.REFUSED, OLD_KUBERNETES_MESSAGE)
@@ -185,7 +185,7 @@ def _reject_foreign_sensor(client: Client, site: Site) -> None:
     if not site.has_trigger:
         return
     namespace = site.trigger_namespace
-    if other_namespace := event_bus.find_other_installation(client, namespace, site.argo.namespace):
+    if other_namespace := argo.find_other_installation(client, namespace, site.argo.namespace):
         cause = (
             f"the Sensor in {namespace} starts the runs of the installation in {other_namespace}, and would be replaced"
         )
@@ -199,7 +199,7 @@ def check_installation(
     """Return the results of `doctor`. Checks that fail while an installation starts are repeated for a while."""
     deadline = client.now() + STARTUP_TIMEOUT
     while True:
-        facts = unconnected.postpone_access_checks(collect_facts(client, site), unconnected_clusters)
+        facts = access.postpone_access_checks(collect_facts(client, site), unconnected_clusters)
         results = list(run_checks(facts))
         is_starting = any(check.may_fail_during_startup and row.severity is Severity.BAD for check, row in results)
         if not is_starting or client.now() > deadline:

@@ -1,21 +1,25 @@
 """The description of a cluster that the `rehearse` command simulates: its pools, machine timings and run parameters.
 
-It contains no machine names, addresses or Secrets, so the `--snapshot` file can be shared.
+It contains no machine names, addresses or Secrets, so a snapshot file (`--save`, `--snapshot`) can be shared.
 
-A blueprint comes from a live cluster (`live`), from the config file (`site_blueprint`) or from a snapshot file. The
-first two describe the pools, and then call `with_run_parameters` to add the run's settings. `create_simulation` turns
-the result into a simulated cluster.
+A blueprint comes from a live cluster (see `source`), from the config file or from a snapshot file. The first two
+describe the pools, and then call `with_run_parameters` to add the run's settings. `create_simulation` turns the result
+into a simulated cluster.
+
+The config file need not list a cluster's pools or their sizes. What it leaves out is assumed: a cluster that has only
+a name gets three control-plane machines and one pool of three workers.
 """
 
 import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta
+from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import Field, PlainSerializer, PlainValidator
+from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
 
 from guards.core.rollout.rules.strategy import resolve_machine_count
-from guards.parameters import Scope
+from guards.parameters import DEFAULT_REMEDIATIONS, Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
@@ -24,11 +28,25 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import INITIAL_TEMPLATE, START_TIME
-from workflows.site.sections.forms import OBJECT_NAME, ConfigSection, Provider, Version
+from workflows.site import Cluster, Site
+from workflows.site.sections.forms import OBJECT_NAME, PATTERN_DESCRIPTIONS, ConfigSection, Provider, Version
 from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS, RunValues
+from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
+from workflows.yamls.mistakes import format_validation_errors
+from workflows.yamls.plain import dump
+from workflows.yamls.reading import InvalidYaml
 
 DEFAULT_POOL_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""
+
+ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
+
+FILE_MARKER = "# A cluster for rehearsals"
+"""The text with which every snapshot file begins. Only such a file may be overwritten."""
+FILE_HEADER = f"""\
+{FILE_MARKER}: capi-rollout rehearse --snapshot {{path}}
+# Pools, machine start and deletion times, and run parameters. Contains no secrets.
+"""
 
 
 def _validate_int_or_percent(value: object) -> int | str:
@@ -46,7 +64,6 @@ def _validate_duration(value: Any) -> timedelta:
 
 IntOrPercent = Annotated[int | str, PlainValidator(_validate_int_or_percent)]
 Duration = Annotated[timedelta, PlainValidator(_validate_duration), PlainSerializer(format_duration)]
-ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
 
 class Pool(ConfigSection):
@@ -99,7 +116,7 @@ class Blueprint(ConfigSection):
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         # A key is `control-plane` or `workers/NAME`.
         exempt_keys = values.get("exempt", "").split(",")
-        exempt_worker_names = [unique_pool_name(pool_name_from_key(key), self.control_plane) for key in exempt_keys]
+        exempt_worker_names = [unique_pool_name(_pool_name_from_key(key), self.control_plane) for key in exempt_keys]
         update: dict[str, Any] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_worker_names) for pool in self.workers),
@@ -206,7 +223,7 @@ def _configure_pool(simulation: Simulation, pool: Pool) -> None:
             simulation.servers.add(pool.name)
 
 
-def pool_name_from_key(key: str) -> str:
+def _pool_name_from_key(key: str) -> str:
     """Return `gpu` for the key `workers/gpu`."""
     _, _, name = key.partition("/")
     return name
@@ -234,3 +251,103 @@ def version_or_default(version: str) -> str:
     Otherwise return the simulator's default Kubernetes version.
     """
     return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL_TEMPLATE.version
+
+
+def blueprint_from_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
+    """Return the blueprint of a cluster in the config file, and the pool sizes that had to be assumed."""
+    configured = cluster.control_plane
+    if configured:
+        control_plane = Pool(name=configured.name, replicas=configured.replicas or DEFAULT_POOL_SIZE)
+        version = version_or_default(configured.version or "")
+    else:
+        control_plane = Pool(name=f"{cluster.name}-cp")
+        version = INITIAL_TEMPLATE.version
+
+    workers = []
+    for name, size in worker_sizes(cluster).items():
+        workers.append(Pool(name=unique_pool_name(name, control_plane), replicas=size or DEFAULT_POOL_SIZE))
+
+    blueprint = Blueprint(
+        cluster=cluster.name,
+        namespace=cluster.namespace,
+        version=version,
+        control_plane=control_plane,
+        workers=tuple(workers),
+    )
+    values = default_run_parameters(site, cluster.namespace, cluster.name)
+    return blueprint.with_run_parameters(values), _assumed_sizes(cluster)
+
+
+def _assumed_sizes(cluster: Cluster) -> tuple[str, ...]:
+    """Return a phrase, such as "3 workers", for each pool whose size the config file does not give."""
+    assumed = []
+    if not (cluster.control_plane and cluster.control_plane.replicas):
+        assumed.append(f"{DEFAULT_POOL_SIZE} control-plane machines")
+    sizes = worker_sizes(cluster)
+    if cluster.workers or len(sizes) > 1:
+        assumed += [f"{DEFAULT_POOL_SIZE} machines in {name}" for name, size in sizes.items() if not size]
+    else:
+        assumed.append(f"{DEFAULT_POOL_SIZE} workers")
+    return tuple(assumed)
+
+
+def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
+    """Return the size, if known, of each worker pool that the config file names. If it names none, one is assumed."""
+    sizes: dict[str, int | None] = dict.fromkeys(cluster.worker_order or ())
+    sizes |= {pool.name: pool.replicas for pool in cluster.workers}
+    if not sizes:
+        sizes[f"{cluster.name}-workers"] = None
+    for key in cluster.exempt.keys:
+        if key != Scope.CONTROL_PLANE:
+            sizes.setdefault(_pool_name_from_key(key), None)
+    return sizes
+
+
+def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str, str]:
+    """Return this cluster's default run parameters from the config file."""
+    defaults = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
+    return defaults | site.parameters_of(namespace, cluster)
+
+
+class BadSnapshot(Exception):
+    """The snapshot file cannot be used.
+
+    The message names the file and each invalid key, with what was seen and expected.
+    """
+
+
+def save(blueprint: Blueprint, path: Path) -> None:
+    """Write the cluster description to a `--snapshot` file.
+
+    Raises BadSnapshot instead of overwriting a file that is not a snapshot. May also raise OSError.
+    """
+    if path.exists() and not _is_snapshot(path):
+        raise BadSnapshot(f"{path} already exists and is not a snapshot")
+    document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
+    path.write_text(FILE_HEADER.format(path=path) + dump(document), encoding="utf-8")
+
+
+def _is_snapshot(path: Path) -> bool:
+    with path.open(encoding="utf-8", errors="replace") as file:
+        return file.read(len(FILE_MARKER)) == FILE_MARKER
+
+
+def load(path: Path) -> Blueprint:
+    """Read a snapshot file. Raises BadSnapshot."""
+    try:
+        documents = parse(read_text(path), str(path))
+    except (OSError, UnicodeDecodeError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
+        raise BadSnapshot(f"{path}: cannot be read ({reason})") from error
+    except InvalidYaml as error:
+        raise BadSnapshot(f"{path}:{error.place.line}: not YAML: {error}") from error
+    except InputLimitExceeded as error:
+        raise BadSnapshot(f"{path}:{error.place.line}: {error}") from error
+
+    if len(documents) != 1:
+        raise BadSnapshot(f"{path}: {len(documents)} documents, expected one with the keys cluster and controlPlane")
+    try:
+        return Blueprint.model_validate(documents[0].to_python())
+    except ValidationError as error:
+        mistakes = format_validation_errors(documents[0], Blueprint, error, PATTERN_DESCRIPTIONS)
+        raise BadSnapshot("\n  ".join(map(str, mistakes))) from error

@@ -121,9 +121,8 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
-    from workflows.rehearse.loading import prepare_upgrades
     from workflows.rehearse.own import Settings, prepare_example
-    from workflows.rehearse.source import ClusterSource
+    from workflows.rehearse.source import ClusterSource, prepare_upgrades
 
     source = ClusterSource(options, from_cluster, snapshot)
     selects_cluster = source.is_specified or "clusterName" in options.arguments

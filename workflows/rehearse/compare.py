@@ -6,10 +6,9 @@ from dataclasses import dataclass
 from textwrap import wrap
 
 from guards.parameters import Scope
-from workflows.rehearse.brief import MAX_WIDTH, format_seconds
 from workflows.rehearse.play import PreparedRun, perform
-from workflows.rehearse.rehearsal import Rehearsal
-from workflows.rehearse.slots import READY, WHOLE_CLUSTER, Frame, FrameRecorder, peak_unavailable
+from workflows.rehearse.rehearsal import READY, WHOLE_CLUSTER, Frame, FrameRecorder, Rehearsal, peak_unavailable
+from workflows.rehearse.show import MAX_WIDTH, format_seconds
 from workflows.terminal import program
 
 UP_SYMBOL = "·"

@@ -13,8 +13,7 @@ from guards.shared.check_specs import encode_checks
 from guards.shared.text import did_you_mean
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
-from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
-from workflows.rehearse.slots import FrameRecorder
+from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst
 from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check
 from workflows.rehearse.workflow import SimulatedWorkflow
 

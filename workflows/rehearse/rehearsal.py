@@ -1,12 +1,26 @@
-"""The result of one simulated run: the document that `rehearse -o json` prints and that all views are rendered from."""
+"""The result of one simulated run: the document that `rehearse -o json` prints and that all views are rendered from.
 
+Each of its frames shows one moment, with a slot for each server: its original Machine, its current Machine and its
+downtime. The frames record the simulation's true state, not what the workflow's steps observe.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import pairwise
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from guards.core.history import Event
-from workflows.rehearse.slots import Frame
+from guards.simulator.conditions import WAITING_FOR_HOOK
+from guards.simulator.records import MachineRecord
+from guards.simulator.simulation import Simulation
+
+READY = "Ready"
+WHOLE_CLUSTER = ""
+"""In place of a scope, selects both the control plane and the workers."""
+_STATE_BY_DELETION_REASON = {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}
 
 
 class _Model(BaseModel):
@@ -48,6 +62,46 @@ class Copies(_Model):
         return f"{self.fewest} of {self.wanted}" + ("" if self.fewest else ": the data is lost")
 
 
+@dataclass(frozen=True, slots=True)
+class ServerSlot:
+    """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
+
+    scope: str
+    original_machine_name: str
+    """The name of the Machine that ran on this physical server when the simulated run began."""
+    latest_machine_name: str
+    """The name of the latest Machine on this physical server.
+
+    Until the server's original Machine is replaced, this is that Machine's name.
+    """
+    state: str = READY
+    """The state of the latest Machine on this server, such as Ready, draining or booting."""
+    first_down_at: float | None = None
+    """The simulated time at which this physical server first went out of service. None if it never did."""
+    last_transition_at: float = 0.0
+    """The time when the server last went into or out of service."""
+    past_downtime_seconds: float = 0.0
+    """The server's total downtime in seconds, excluding an outage that is still going on."""
+
+    def downtime_seconds(self, now: float) -> float:
+        """Return the total seconds of downtime up to `now`."""
+        if self.state == READY:
+            return self.past_downtime_seconds
+        current_outage = now - self.last_transition_at
+        return self.past_downtime_seconds + current_outage
+
+    def is_in_scope(self, scope: str) -> bool:
+        return scope in (WHOLE_CLUSTER, self.scope)
+
+
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """The state of all servers at one moment: when one of them changed, or when the run ended."""
+
+    elapsed_seconds: float
+    slots: tuple[ServerSlot, ...]
+
+
 class Rehearsal(_Model):
     """The result of one simulated run."""
 
@@ -77,3 +131,81 @@ class Rehearsal(_Model):
     def arguments_with_seed(self) -> str:
         """The `rehearse` arguments that reproduce this run, including the seed."""
         return self.arguments + (f" --seed {self.seed}" if self.seed else "")
+
+
+class FrameRecorder:
+    """A recorder that saves the state of all simulated servers, as a Frame, whenever one of them changes."""
+
+    def __init__(self, simulation: Simulation) -> None:
+        self._simulation = simulation
+        self._slots: dict[str, ServerSlot] = {}
+        for machine in simulation.machines():
+            slot = ServerSlot(
+                scope=machine.pool.scope, original_machine_name=machine.name, latest_machine_name=machine.name
+            )
+            self._slots[machine.server_address] = slot
+        self._began = simulation.engine.elapsed_seconds
+        self._frames = [Frame(0.0, tuple(self._slots.values()))]
+        simulation.event_callbacks.append(self._record_change)
+
+    @property
+    def _now(self) -> float:
+        return self._simulation.engine.elapsed_seconds - self._began
+
+    def _record_change(self) -> None:
+        now = self._now
+        by_server = {machine.server_address: machine for machine in self._simulation.machines()}
+        slots = {server: _update_slot(slot, by_server.get(server), now) for server, slot in self._slots.items()}
+        if slots != self._slots:
+            self._slots = slots
+            self._frames.append(Frame(now, tuple(slots.values())))
+
+    def frames(self) -> tuple[Frame, ...]:
+        """Return the recorded frames, followed by one for the current time."""
+        return (*self._frames, Frame(self._now, tuple(self._slots.values())))
+
+
+def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) -> ServerSlot:
+    """Return the server's new state. `machine` is the Machine that occupies it now, if any."""
+    state = _describe_state(machine)
+    name = machine.name if machine else slot.latest_machine_name
+    if (state, name) == (slot.state, slot.latest_machine_name):
+        return slot
+    updated = replace(slot, latest_machine_name=name, state=state)
+    was_ready = slot.state == READY
+    is_ready = state == READY
+    if is_ready == was_ready:
+        return updated
+    # The server has gone out of service, or has come back.
+    down_at = now if slot.first_down_at is None else slot.first_down_at
+    return replace(
+        updated, first_down_at=down_at, last_transition_at=now, past_downtime_seconds=slot.downtime_seconds(now)
+    )
+
+
+def _describe_state(machine: MachineRecord | None) -> str:
+    if machine is None:
+        return "empty"
+    if machine.is_serving:
+        return READY
+    if machine.deleted is not None:
+        return _STATE_BY_DELETION_REASON.get(machine.deleting_reason, "shutting down")
+    if not machine.infrastructure_ready:
+        return "installing"
+    return "booting" if machine.node is None else "not Ready"
+
+
+def peak_unavailable(frames: Iterable[Frame], scope: str = WHOLE_CLUSTER) -> tuple[int, float]:
+    """Return the peak number of simulated servers that were down at once, and the total seconds spent at that peak.
+
+    `scope` is `control-plane`, `workers`, or `WHOLE_CLUSTER`.
+    """
+    seconds_by_count: dict[int, float] = {0: 0.0}
+    for frame, next_frame in pairwise(frames):
+        down = sum(slot.state != READY and slot.is_in_scope(scope) for slot in frame.slots)
+        seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.elapsed_seconds - frame.elapsed_seconds
+
+    # A count that lasted no time at all is not a peak.
+    lasting_counts = [down for down, seconds in seconds_by_count.items() if seconds]
+    peak = max(lasting_counts, default=0)
+    return peak, seconds_by_count[peak]

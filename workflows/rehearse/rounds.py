@@ -21,10 +21,14 @@ The subclass calls `_start_rounds` before the supervising step, and `_await_roun
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 from functools import partial
 from itertools import count
 from typing import TypeVar, cast
 
+from guards.kube.access import Kind
+from guards.kube.errors import NotFound
 from guards.kube.lease.annotations import PROGRESS_KEY
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
@@ -44,9 +48,9 @@ from guards.shared.stages import (
     Stage,
 )
 from guards.simulator.simulation import Simulation
+from guards.simulator.stored import StoredObject
 from guards.subcommand_parameters import RoundParameters
 from workflows.rehearse.journals import OutputJournal
-from workflows.rehearse.round_poll import OnePoll, StillWaiting
 
 T = TypeVar("T")
 Process = Generator[float, None, T]
@@ -63,6 +67,9 @@ _UNKNOWN_ROUND = ""
 _RUN_IDENTITY_FIELDS = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
 _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
 """The phases whose hooks run before each of a round's pods."""
+
+# How long the pod may go on after the supervising step has ended. Any longer is a bug.
+_MAX_POD_OVERRUN_SECONDS = 120
 
 
 def node_parameters(values: Mapping[str, str]) -> Object:
@@ -201,9 +208,9 @@ class SimulatedRounds(ABC):
 
         yield self.latency / 2  # half of Argo's overhead comes before the pod, and half after it
         began = self.cluster.engine.elapsed_seconds
-        # `run_round` cannot yield. `OnePoll` interrupts it with `StillWaiting`, and it is called again later.
+        # `run_round` cannot yield. `_OnePoll` interrupts it with `StillWaiting`, and it is called again later.
         while True:
-            poll = OnePoll(self.cluster, step)  # serves as both the cluster and the clock
+            poll = _OnePoll(self.cluster, step)  # serves as both the cluster and the clock
             journal = OutputJournal()
             try:
                 result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
@@ -281,3 +288,38 @@ class SimulatedRounds(ABC):
         """Mark the node as Succeeded or Failed, and set further fields such as its outputs."""
         node.update(phase="Succeeded" if ok else "Failed", **fields)
         self.publish()
+
+
+class StillWaiting(BaseException):
+    """Ends a round's pod where it would sleep."""
+
+
+@dataclass
+class _OnePoll:
+    """The cluster and the clock that a round's pod sees during one poll.
+
+    The pod's code runs inside an event of the simulator, where it cannot sleep. While the supervising step runs, `wait`
+    therefore aborts the code, which is started again for the next poll.
+    """
+
+    cluster: Simulation
+    step: Object
+    """The Workflow node of the supervising step."""
+    slept: float = 0.0
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        stored_object = self.cluster.find(kind.name, name)
+        if not isinstance(stored_object, StoredObject):
+            raise NotFound(name)
+        metadata = {"annotations": stored_object.annotations, "resourceVersion": str(stored_object.resource_version)}
+        return stored_object.body | {"metadata": metadata}
+
+    def now(self) -> datetime:
+        return self.cluster.now() + timedelta(seconds=self.slept)
+
+    def wait(self, seconds: float) -> None:
+        if self.step["phase"] == "Running":
+            raise StillWaiting
+        # The step has ended, so the Lease stays as it is. Advance only this pod's clock, until the pod notices that.
+        self.slept += seconds
+        assert self.slept < _MAX_POD_OVERRUN_SECONDS, "the pod outlives its step"

@@ -1,10 +1,15 @@
-"""Output of a rehearsal in the requested format, including the full log view."""
+"""Print a rehearsal in the requested format.
 
-from typing import TYPE_CHECKING
+The default view has one row per machine, followed by the run's result. The log view has every line of the steps.
+"""
 
-from guards.core.history import Ended
-from workflows.rehearse import brief
-from workflows.rehearse.rehearsal import Line, Rehearsal
+from collections.abc import Iterator
+from textwrap import wrap
+from threading import Event
+from typing import TYPE_CHECKING, NamedTuple
+
+from guards.core.history import Ended, FindingReported
+from workflows.rehearse.rehearsal import READY, Frame, Line, Rehearsal, ServerSlot, peak_unavailable
 from workflows.terminal import program
 
 if TYPE_CHECKING:
@@ -12,6 +17,32 @@ if TYPE_CHECKING:
 
 OUTPUT_FORMATS = ("table", "json", "yaml", "name")
 _STEP_WIDTH = len("control-plane")
+
+MAX_WIDTH = 100
+"""Maximum output width in columns."""
+FRAME_SECONDS = 0.12
+"""Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
+MAX_ANIMATION_SECONDS = 15.0
+"""Maximum duration of the whole animation in seconds, however large the pools are."""
+FIXED_COLUMNS = 40
+"""The number of terminal columns that a row of the `rehearse` table needs besides its two machine names."""
+ROUTINE_RULES = ("next", "budget", "quorum")
+"""IDs of the rules that every rollout in enforce mode logs.
+
+The `rehearse` summary omits them, because its table already shows their effect.
+"""
+_OVERLAP_RULE = "G3"
+"""The ID of the rule that tolerates a brief overlap of two control-plane replacements."""
+
+_READY_AT_WIDTH = len("shutting down")
+"""The READY AT column also shows a server's state, of which this is the longest."""
+_LOG_LINE_INDENT = len("  0:00  ")
+"""Aligns the continuation of a log line with the text after its time."""
+
+StyledLine = tuple[str, str]
+"""A line, and its style on a terminal."""
+_NO_STYLE = ""
+_BLANK_LINE = ("", _NO_STYLE)
 
 
 def print_rehearsal(
@@ -69,9 +100,9 @@ def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
 
     console = console or Console(highlight=False)
     if console.file.isatty() and not console.is_dumb_terminal:
-        brief.animate_summary(rehearsal, console)
+        animate_summary(rehearsal, console)
     else:
-        console.file.write(brief.render_summary(rehearsal))
+        console.file.write(render_summary(rehearsal))
 
 
 def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
@@ -97,3 +128,179 @@ def _line_style(line: Line) -> str:
     if isinstance(line.event, Ended):
         return "bold red" if line.event.exit else "bold green"
     return "yellow" if line.event else ""
+
+
+class SummaryRow(NamedTuple):
+    """A row of the table: its cells from left to right, and its style on a terminal."""
+
+    status_symbol: str
+    machine_name: str
+    successor_name: str = ""
+    down_at: str = ""
+    ready_at: str = ""
+    downtime: str = ""
+    style: str = "dim"
+
+
+HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
+
+
+def render_summary(rehearsal: Rehearsal) -> str:
+    """Return the `rehearse` summary (title, machine table and result) as plain text, for non-terminal output."""
+    lines = (
+        *_title_lines(rehearsal, MAX_WIDTH),
+        *render_table(rehearsal.frames[-1], MAX_WIDTH),
+        *_result_lines(rehearsal, MAX_WIDTH),
+    )
+    return "".join(f"{line}\n" for line, _ in lines)
+
+
+def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = MAX_ANIMATION_SECONDS) -> None:
+    """Animate the table of machine replacements on a terminal, then print the simulated run's result.
+
+    `longest` limits the duration of the animation, in seconds.
+    """
+    # Imported here because plain-text output does not need rich.
+    from rich.live import Live
+    from rich.text import Text
+
+    def styled(lines: Iterator[StyledLine]) -> Text:
+        separator = Text("\n", no_wrap=True, overflow="ellipsis")
+        return separator.join(Text(line, style) for line, style in lines)
+
+    pause = min(FRAME_SECONDS, longest / len(rehearsal.frames))
+    console.print(styled(_title_lines(rehearsal, min(console.width, MAX_WIDTH))))
+    with Live(console=console, auto_refresh=False) as live:
+        for frame in rehearsal.frames:
+            live.update(styled(render_table(frame, console.width)), refresh=True)
+            Event().wait(pause)
+    console.print(styled(_result_lines(rehearsal, min(console.width, MAX_WIDTH))), soft_wrap=True)
+
+
+def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
+    yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
+    mode = "enforce mode" if rehearsal.enforce else "watch mode, without the gate"
+    yield f"A simulated cluster in {mode}. Times are hours:minutes.", "dim"
+    yield _BLANK_LINE
+
+
+def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
+    """Yield the lines of the `rehearse` table, with one row per physical server.
+
+    If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
+    """
+    longest_name = max(max(len(slot.original_machine_name), len(slot.latest_machine_name)) for slot in frame.slots)
+    # Each of these two cells is one column wider than its names.
+    machine_width = max(longest_name, len(HEADINGS.machine_name) - 1)
+    successor_width = max(longest_name, len(HEADINGS.successor_name) - 1)
+    shorten_successor = machine_width + successor_width + FIXED_COLUMNS > width
+    if shorten_successor:
+        successor_width = len(HEADINGS.successor_name)
+    shows_down_at = machine_width + successor_width + FIXED_COLUMNS <= width
+
+    rows = [_build_row(slot, frame.elapsed_seconds, shorten_successor=shorten_successor) for slot in frame.slots]
+    for row in (HEADINGS, *rows):
+        cells = [row.machine_name.ljust(machine_width + 1), row.successor_name.ljust(successor_width + 1)]
+        if shows_down_at:
+            cells.append(row.down_at.ljust(len(HEADINGS.down_at)))
+        cells += [row.ready_at.ljust(_READY_AT_WIDTH), row.downtime]
+        yield f"{row.status_symbol} {'  '.join(cells)}".rstrip(), row.style
+
+
+def _build_row(slot: ServerSlot, now: float, *, shorten_successor: bool) -> SummaryRow:
+    """Return a server's row. While it is down, the READY AT column shows its state."""
+    if slot.first_down_at is None:
+        return SummaryRow(" ", slot.original_machine_name)
+    if slot.latest_machine_name == slot.original_machine_name:
+        successor = ""
+    elif shorten_successor:
+        _, _, number = slot.latest_machine_name.rpartition("-")
+        successor = f"…-{number}"
+    else:
+        successor = slot.latest_machine_name
+
+    is_ready = slot.state == READY
+    return SummaryRow(
+        status_symbol="✔" if is_ready else "●",
+        machine_name=slot.original_machine_name,
+        successor_name=successor,
+        down_at=format_hours_minutes(slot.first_down_at),
+        ready_at=format_hours_minutes(slot.last_transition_at) if is_ready else slot.state,
+        downtime=format_seconds(slot.downtime_seconds(now)),
+        style="green" if is_ready else "yellow",
+    )
+
+
+def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
+    """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
+    yield _BLANK_LINE
+    for log_line in _first_line_per_rule(rehearsal):
+        yield from _wrap(log_line, "yellow", width, indent=_LOG_LINE_INDENT)
+
+    mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
+    duration = format_seconds(rehearsal.simulated_seconds)
+    yield from _wrap(f"{mark} exit code {rehearsal.exit} after {duration}: {rehearsal.reason}", style, width)
+    if rehearsal.commands:
+        yield "  A real run would print these commands to pause the rollout:", _NO_STYLE
+        for command in rehearsal.commands:
+            yield f"    {command}", "cyan"
+
+    yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
+    if copies := rehearsal.copies:
+        copies_style = "bold" if copies.fewest else "bold red"
+        yield f"  Fewest copies of the data: {copies}", copies_style
+
+    command = f"{program.invoked_name()} rehearse {rehearsal.arguments_with_seed}"
+    most_down, _ = peak_unavailable(rehearsal.frames)
+    if rehearsal.exit == 0 and most_down > 1 and not rehearsal.enforce:
+        yield f"⚠ Nothing kept {most_down} machines from being down together.", "bold yellow"
+        yield f"  With the gate: {command} --enforce", "yellow"
+    yield f"  Full log: {command} --log", "dim"
+
+
+def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
+    """Yield the first log line about each rule that the simulated run reported.
+
+    In enforce mode, skip the rules that every rollout logs.
+    """
+    rules_seen = set(ROUTINE_RULES if rehearsal.enforce else ())
+    for line in rehearsal.lines:
+        if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
+            rules_seen.add(line.event.rule)
+            yield f"  {format_hours_minutes(line.elapsed)}  {line.text.strip()}"
+
+
+def _describe_peaks(rehearsal: Rehearsal) -> str:
+    """Describe the most machines that were down at once, in each scope and in the whole cluster."""
+    scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
+    reported_rules = {line.event.rule for line in rehearsal.lines if isinstance(line.event, FindingReported)}
+    was_overlap_allowed = _OVERLAP_RULE in reported_rules and rehearsal.exit == 0
+
+    parts = []
+    for scope in scopes:
+        down, seconds = peak_unavailable(rehearsal.frames, scope)
+        if down <= 1:
+            parts.append(f"{scope} {down}")
+        elif was_overlap_allowed and scope == "control-plane":
+            parts.append(f"{scope} {down} for {format_seconds(seconds)} (brief overlap, allowed [G3])")
+        else:
+            parts.append(f"{scope} {down} for {format_seconds(seconds)}")
+
+    down_in_cluster, _ = peak_unavailable(rehearsal.frames)
+    return f"{', '.join(parts)}, together {down_in_cluster}"
+
+
+def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[StyledLine]:
+    for part in wrap(line, width, subsequent_indent=" " * indent, break_long_words=False, break_on_hyphens=False):
+        yield part, style
+
+
+def format_hours_minutes(seconds: float) -> str:
+    """Format seconds as H:MM."""
+    hours, minutes = divmod(int(seconds) // 60, 60)
+    return f"{hours}:{minutes:02}"
+
+
+def format_seconds(seconds: float) -> str:
+    """Format a duration in seconds if it is under 100 s, otherwise in minutes."""
+    return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"

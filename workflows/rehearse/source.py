@@ -1,26 +1,60 @@
-"""Selection of the cluster to rehearse: from the config file, the management cluster, a snapshot, or the example.
+"""Load the cluster to rehearse: from the config file, the management cluster, a snapshot, or the example.
 
-Each source gives a `Blueprint`, which describes the pools and the run parameters. A `Site` is the parsed config file.
+Each source gives a `Blueprint`, which describes the pools and the run parameters. The management cluster is read with
+the user's kubeconfig. That changes nothing and reads no Secret.
 """
 
 import shlex
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 
+from guards.core.model import Pool as LivePool
+from guards.core.model import Snapshot
+from guards.core.rollout.tracking.replacements import measure_pace
 from guards.exits import Exit
 from guards.flags import BadInput
-from guards.kube.access import CLUSTER
+from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
+from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.capi.listings import read_api_version
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.fields import get_str
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.parameters import Parameters, Scope
+from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.shared.resources import CLUSTERS
 from guards.shared.text import did_you_mean
-from workflows.rehearse import live, site_blueprint, snapshots
-from workflows.rehearse.blueprint import Blueprint
-from workflows.rehearse.own import EXAMPLE_CLUSTER
+from guards.simulator.state import SIMULATED_PROVIDERS
+from workflows.live.progress import PoolTimings, Source
+from workflows.rehearse import blueprint as snapshots
+from workflows.rehearse.blueprint import (
+    Blueprint,
+    Pool,
+    blueprint_from_site,
+    default_run_parameters,
+    unique_pool_name,
+    version_or_default,
+)
+from workflows.rehearse.own import EXAMPLE_CLUSTER, Settings, commit_play
+from workflows.rehearse.play import PreparedRun
 from workflows.site import Site
 from workflows.terminal.console import print_message
 from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, Target, load_site
 from workflows.terminal.problem import CommandError
 
+MANY_MACHINES = 100
+"""Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""
+
 FROM_CLUSTER_HINT = "Next: add --from-cluster"
+
+# Cluster API's defaults for a rolling update
+_DEFAULT_MAX_SURGE = 1
+_DEFAULT_MAX_UNAVAILABLE = 0
+
+MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)
+"""The shortest measured deletion of a control-plane machine that is plausible."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,11 +124,11 @@ class ClusterSource:
         with self.options.connect() as client:
             client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
             try:
-                values = live.read_applied_parameters(client, target.namespace, target.parameters)
+                values = _read_applied_parameters(client, target.namespace, target.parameters)
                 if values is None:
                     values = self._parameters_from_config(target)
-                return live.read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
-            except live.NothingToRehearseError as error:
+                return _read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
+            except NothingToRehearseError as error:
                 raise CommandError(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
                 raise CommandError(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error
@@ -108,7 +142,7 @@ class ClusterSource:
             return {}
         print_message(f"{problem}; using the parameters in {self.options.site or DEFAULT_SITE_FILE}")
         parameters = target.parameters
-        return site_blueprint.default_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
+        return default_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
 
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
@@ -131,8 +165,144 @@ class ClusterSource:
             message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
-        blueprint, assumed_sizes = site_blueprint.blueprint_from_site(site, cluster)
+        blueprint, assumed_sizes = blueprint_from_site(site, cluster)
         if assumed_sizes:
             sizes = ", ".join(assumed_sizes)
             print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {FROM_CLUSTER_HINT}")
         return blueprint
+
+
+def prepare_upgrades(
+    source: ClusterSource,
+    settings_per_mode: list[Settings],
+    *,
+    faults: list[str],
+    only: str | None,
+    save: Path | None,
+) -> list[PreparedRun]:
+    """Load the user's cluster, save it if asked to, and set up its upgrade in each mode."""
+    blueprint = _load_blueprint(source)
+    if save is not None:
+        _save_snapshot(blueprint, save)
+    flags = source.command_line_flags
+    return [commit_play(blueprint, faults, only, settings, flags) for settings in settings_per_mode]
+
+
+def _load_blueprint(source: ClusterSource) -> Blueprint:
+    """Return the description of the cluster. Refuse an unsupported provider, and warn of a large cluster."""
+    blueprint = source.load_blueprint()
+    provider = blueprint.control_plane_provider
+    if provider not in (None, *SIMULATED_PROVIDERS):
+        raise CommandError(
+            Exit.REFUSED,
+            f"{blueprint.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
+            f"simulated. Next: capi-rollout plan --cluster {blueprint.namespace}/{blueprint.cluster}",
+        )
+
+    machines = sum(pool.replicas for pool in blueprint.pools)
+    if machines > MANY_MACHINES:
+        print_message(
+            f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
+            "with a small pool, or lower the replicas in a snapshot from --save FILE."
+        )
+
+    return blueprint
+
+
+def _save_snapshot(blueprint: Blueprint, path: Path) -> None:
+    try:
+        snapshots.save(blueprint, path)
+    except snapshots.BadSnapshot as error:
+        raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
+    except OSError as error:
+        raise CommandError(Exit.REFUSED, f"{path}: cannot be written ({error.strerror})") from error
+    next_command = f"capi-rollout rehearse --snapshot {path}"
+    print_message(f"saved {blueprint.cluster} to {path}, without secrets. Next: {next_command}")
+
+
+class NothingToRehearseError(Exception):
+    """The cluster has no supported control plane. The message gives the reason."""
+
+
+def _read_blueprint(
+    cluster: ManagementCluster, clock: Clock, target: Parameters, run_parameters: dict[str, str]
+) -> Blueprint:
+    """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
+
+    `target` selects the Cluster, and `run_parameters` holds the parameters for the simulated run, as text by name.
+    Raises NothingToRehearseError or an error from guards.kube.errors.
+    """
+    whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
+    snapshot = Observer(cluster, clock, whole_cluster).poll()
+    selector = f"{CLUSTER_LABEL}={target.cluster_name}"
+    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))
+
+    control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
+    if not control_planes:
+        reason = snapshot.control_plane_kind_error or "no control plane"
+        raise NothingToRehearseError(f"Cluster {target.cluster_name}: {reason}")
+    (control_plane,) = control_planes
+
+    workers = []
+    for live_pool in snapshot.pools_in_scope(Scope.WORKERS):
+        if live_pool.replicas:
+            pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
+            unique_name = unique_pool_name(pool.name, control_plane)
+            workers.append(pool.model_copy(update={"name": unique_name}))
+
+    (live_control_plane,) = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+    blueprint = Blueprint(
+        cluster=target.cluster_name,
+        namespace=target.cluster_namespace,
+        version=version_or_default(live_control_plane.version),
+        control_plane=control_plane,
+        workers=tuple(workers),
+    )
+    provider_parameter = {"controlPlaneProvider": live_control_plane.provider}
+    return blueprint.with_run_parameters(run_parameters | provider_parameter)
+
+
+def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
+    name = get_str(deployment, "metadata", "name")
+    api_version = read_api_version(deployment, MACHINE_DEPLOYMENT)
+    return name, read_drain_timeout(deployment, api_version)
+
+
+def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain_timeout: timedelta | None = None) -> Pool:
+    """Return a live pool's size and strategy, with the timings measured during its last rollout."""
+    timings = PoolTimings(measure_pace(snapshot.machines_in_pool(live_pool)), Source.LAST_ROLL)
+    surge = live_pool.strategy.max_surge
+    unavailable = live_pool.strategy.max_unavailable
+    return Pool(
+        name=live_pool.name,
+        replicas=live_pool.replicas,
+        max_surge=_DEFAULT_MAX_SURGE if surge is None else surge,
+        max_unavailable=_DEFAULT_MAX_UNAVAILABLE if unavailable is None else unavailable,
+        strategy=live_pool.strategy.type,
+        starting=timings.typical_durations.startup_duration,
+        deleting=_deletion_time(live_pool, timings.deletion_duration),
+        drain_timeout=drain_timeout,
+    )
+
+
+def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta | None:
+    """Return the estimated time to delete one of the pool's machines, or None if it is unknown or implausibly short.
+
+    The measured time can be too short for a control plane, because its provider starts deleting the next machine before
+    the new one is Ready. A simulation with that time would wrongly show two machines down at once.
+    """
+    if measured is None:
+        return None
+    if live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
+        return None
+    return measured
+
+
+def _read_applied_parameters(cluster: ManagementCluster, namespace: str, target: Parameters) -> dict[str, str] | None:
+    """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
+    try:
+        template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
+        read_config_map = config_map_reader(cluster, namespace)
+        return dict(read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map))
+    except (Forbidden, NotFound, NotServed):
+        return None

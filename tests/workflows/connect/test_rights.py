@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile
-from workflows.connect.rights import find_missing_permissions
+from workflows.connect.proof import find_missing_permissions
 
 
 def test_longhorns_drain_policy_is_required_only_where_earlier_releases_granted_it() -> None:

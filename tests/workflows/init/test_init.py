@@ -14,7 +14,7 @@ from guards.exits import Exit
 from tests.support.cli.fakeapi import kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
-from workflows.init import register
+from workflows.init import management
 from workflows.site import load
 
 BUSES = "/apis/argoproj.io/v1alpha1/namespaces/argo/eventbus"
@@ -283,8 +283,8 @@ def test_install_crd_succeeds_only_once_crd_is_established(
         return 201, body
 
     monkeypatch.setattr(cluster, "answer", with_create)
-    monkeypatch.setattr(register, "MAX_POLLS", 2)
-    monkeypatch.setattr(register, "POLL_SECONDS", 0)
+    monkeypatch.setattr(management, "MAX_POLLS", 2)
+    monkeypatch.setattr(management, "POLL_SECONDS", 0)
     assert (init("--install-crd").exit_code == 0) is established
     assert (folder / "rollout.yaml").exists() is established
     assert cluster.the("CustomResourceDefinition", "rolloutpermits")["spec"] == exported["spec"]

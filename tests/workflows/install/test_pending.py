@@ -7,7 +7,7 @@ import pytest
 
 from guards.core.model import Snapshot
 from tests.support.status.world import Person, poller
-from workflows.install.pending import describe_pending_changes
+from workflows.install.gates import describe_pending_changes
 
 
 def cluster() -> Person:

@@ -16,8 +16,8 @@ from tests.support.cli.fixtures import Run
 from tests.support.cli.simulated import TEMPLATE, Cluster
 from workflows.cli import app
 from workflows.rehearse.blueprint import Blueprint
-from workflows.rehearse.brief import render_table
-from workflows.rehearse.slots import Frame, ServerSlot
+from workflows.rehearse.rehearsal import Frame, ServerSlot
+from workflows.rehearse.show import render_table
 
 SNAPSHOT = {
     "cluster": "prod",

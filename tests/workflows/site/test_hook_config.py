@@ -14,7 +14,7 @@ from workflows.exporter.overlay import render_overlay
 from workflows.manifests import metadata, rbac
 from workflows.manifests.hooks import templates
 from workflows.manifests.metadata import STORAGE_ACCOUNT
-from workflows.rehearse.site_blueprint import blueprint_from_site
+from workflows.rehearse.blueprint import blueprint_from_site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.hooks import RESERVED_ACCOUNTS
 

@@ -6,9 +6,9 @@ import pytest
 
 from tests.support.status.world import reader, world
 from workflows.live.output.status_builder import build_status
+from workflows.rehearse.blueprint import blueprint_from_site
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
-from workflows.rehearse.site_blueprint import blueprint_from_site
 from workflows.site import load
 from workflows.status.advice_text import explain_situation
 

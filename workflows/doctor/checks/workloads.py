@@ -14,8 +14,7 @@ from collections.abc import Iterator
 
 from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
-from workflows.connect.detect import local_claims_note
-from workflows.connect.volumes import VolumeSurvey
+from workflows.connect.volumes import VolumeSurvey, local_claims_note
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CRD
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row

@@ -16,8 +16,10 @@ from workflows.rehearse.blueprint import (
     DEFAULT_POOL_SIZE,
     Blueprint,
     Pool,
+    blueprint_from_site,
+    default_run_parameters,
+    worker_sizes,
 )
-from workflows.rehearse.site_blueprint import blueprint_from_site, default_run_parameters, worker_sizes
 from workflows.site import Cluster, Site
 
 CONTROL_PLANE = Scope.CONTROL_PLANE.value

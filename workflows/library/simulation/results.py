@@ -1,13 +1,24 @@
-"""What `simulate` returns."""
+"""What `simulate` returns, and how its moments are recorded.
+
+A `Moment` is a copy of the simulated cluster at one point in time. A test can use the moments to assert that something
+held throughout a rollout, for example that `guards.within_budget` always passed.
+"""
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from guards.library.arguments import PhaseName
 from guards.library.cluster import Cluster
 from guards.library.results import Finding
+from guards.library.sources import Recording
+from guards.parameters import Scope
+from guards.simulator.simulation import Simulation
+
+QUIET_SECONDS = 1800.0
+"""If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
 
 
 @dataclass(frozen=True)
@@ -83,3 +94,67 @@ class SimulatedRun:
 
     def __bool__(self) -> bool:
         return self.succeeded
+
+
+class _MachineState(NamedTuple):
+    """The properties of a machine whose change is worth a new Moment."""
+
+    name: str
+    is_serving: bool
+    is_ready: bool
+    deleted_at: datetime | None
+
+
+class MomentRecorder:
+    """Takes a `Moment` whenever a machine changes."""
+
+    def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
+        """Start recording. `values` are the run parameters that apply when a test calls a guard on a Moment."""
+        self._world = world
+        self._run_parameters = values
+        self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
+        self._last_states: list[_MachineState] = []
+        self.moments: list[Moment] = []
+        self.pool_by_removed_machine: dict[str, str] = {}
+        """The pool of each removed machine, in the order of their removal."""
+        world.event_callbacks.append(self._record_change)
+        self._record_change()
+
+    def advance_until_stable(self) -> None:
+        """Advance the simulation until no machine has changed for `QUIET_SECONDS`."""
+        moment_count = 0
+        while moment_count != len(self.moments):
+            moment_count = len(self.moments)
+            self._world.advance(QUIET_SECONDS)
+
+    def record(self) -> None:
+        """Append a Moment with the cluster's present objects, on which a test can call the public guards."""
+        now = self._world.now()
+        objects = self._world.objects()
+
+        def open_recording() -> nullcontext[tuple[Recording, Recording]]:
+            recording = Recording(objects, now)
+            return nullcontext((recording, recording))  # it serves as both the API and the clock
+
+        # A host keeps the name of its first machine, because that is the name that the test knows.
+        serving_hosts = {machine.server_address for machine in self._world.machines() if machine.is_serving}
+        down = tuple(name for host, name in self._first_machine_by_host.items() if host not in serving_hosts)
+        self.moments.append(Moment(at=now, down=down, cluster=Cluster(open_recording, self._run_parameters)))
+
+    def _record_change(self) -> None:
+        """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
+        machines = self._world.machines()
+        states = [
+            _MachineState(machine.name, machine.is_serving, machine.is_reported_ready(), machine.deleted)
+            for machine in machines
+        ]
+        if states == self._last_states:
+            return
+
+        self._last_states = states
+        self.record()
+        for machine in machines:
+            if machine.deleted is not None:
+                pool = machine.pool
+                pool_name = pool.name if pool.scope == Scope.WORKERS else pool.scope
+                self.pool_by_removed_machine.setdefault(machine.name, pool_name)

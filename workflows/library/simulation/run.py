@@ -36,12 +36,11 @@ from workflows.library.simulation.arguments import (
 from workflows.library.simulation.faults import Fault, FaultInjector
 from workflows.library.simulation.hooks import HookKey, SimulatedHooks
 from workflows.library.simulation.pools import build_blueprint, build_full_size_blueprint, select_changed_pools
-from workflows.library.simulation.recorder import MomentRecorder
-from workflows.library.simulation.results import SimulatedRun
+from workflows.library.simulation.results import MomentRecorder, SimulatedRun
+from workflows.rehearse.blueprint import default_run_parameters
 from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.play import build_run_parameters, may_remediate
 from workflows.rehearse.show import format_log
-from workflows.rehearse.site_blueprint import default_run_parameters
 from workflows.rehearse.surroundings import HookAttempt, SimulatedEnvironment
 from workflows.rehearse.workflow import SimulatedWorkflow
 from workflows.site import Cluster, Site

@@ -7,8 +7,8 @@ from rich.console import Console
 
 from guards.simulator.rehearsals.scenarios import SCENARIOS
 from tests.guards.simulator.rehearsals.played import played
-from workflows.rehearse.brief import MAX_WIDTH, animate_summary, render_summary, render_table
-from workflows.rehearse.slots import READY, Frame, ServerSlot, peak_unavailable
+from workflows.rehearse.rehearsal import READY, Frame, ServerSlot, peak_unavailable
+from workflows.rehearse.show import MAX_WIDTH, animate_summary, render_summary, render_table
 
 
 @pytest.mark.thorough

@@ -12,9 +12,8 @@ from guards.shared.rules import QUORUM_RULES, REMEDIATION_RULES, RULES
 from guards.simulator.rehearsals.catalogue import FAULTS
 from tests.guards.simulator.rehearsals.played import story
 from tests.support.simulator.rehearsals import NOT_PLAYED
-from workflows.rehearse.brief import MAX_WIDTH, render_summary
-from workflows.rehearse.selection import FAULTS_BY_RULE
-from workflows.rehearse.show import format_timeline
+from workflows.rehearse.own import FAULTS_BY_RULE
+from workflows.rehearse.show import MAX_WIDTH, format_timeline, render_summary
 
 ROOT = Path(__file__).parents[4]
 GOLDEN = ROOT / "tests/golden"
