@@ -17,9 +17,9 @@ from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
 from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS, Parameters
+from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.parameter_specs import ParameterSpec
 from guards.shared.site_values import read_site_values
-from guards.shared.text import did_you_mean, short_repr
 from guards.subcommand_parameters import (
     BACKSTOP_SPECS,
     ROUND_SPECS,

@@ -16,8 +16,8 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from pydantic.alias_generators import to_camel
 
 from guards.shared.check_specs import decode_checks
-from guards.shared.parameter_specs import parameter_specs, template_field, text_field
-from guards.shared.parameter_types import (
+from guards.shared.messages.text import did_you_mean, short_repr
+from guards.shared.parameter_specs import (
     CanaryText,
     Count,
     Duration,
@@ -30,13 +30,14 @@ from guards.shared.parameter_types import (
     Switch,
     Texts,
     Waivers,
+    parameter_specs,
     parses_with,
+    template_field,
+    text_field,
 )
 from guards.shared.preconditions import WORKLOADS_ENTRY, parse_probes
-from guards.shared.storage import parse_storage
-from guards.shared.text import did_you_mean, short_repr
-from guards.shared.volumes import parse_volumes
-from guards.shared.window_parsing import parse_windows
+from guards.shared.storage import parse_storage, parse_volumes
+from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
 """Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""

@@ -15,9 +15,9 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, Notify, Parameters
 from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
+from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER, decode_checks
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
-from guards.shared.suspension import WAIT_STEP
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment
 from guards.subcommand_parameters import BackstopParameters
@@ -55,13 +55,13 @@ def build_environment(
 def build_probe_tools(parameters: Parameters, client: Client, stop: threading.Event) -> ProbeTools:
     """Return what the precondition probes need: Secrets, talosctl and, to reboot freed hosts, a Talos client."""
     from guards.checks.credentials import mounted_secret_reader
-    from guards.talos.sidecar import make_talosctl_waiter
+    from guards.talos.talosctl import make_talosctl_waiter
 
     secrets = mounted_secret_reader(Path(SECRETS_FOLDER))
     tools = ProbeTools(secrets=secrets, talosctl=make_talosctl_waiter(Path(TALOSCTL_PATH), stop))
     if not parameters.reboot_freed:
         return tools
-    from guards.talos.hosts import HostClient
+    from guards.talos.client import HostClient
 
     talosconfig = Path(HOSTS_FOLDER, talosconfig_key(parameters.cluster_namespace, parameters.cluster_name))
     return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))

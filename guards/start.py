@@ -21,9 +21,9 @@ from guards.parameters import SCOPES, Parameters
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.services import build_backstop_services, build_environment, build_probe_tools, build_receiver
-from guards.shared.stages import ROUND
-from guards.shared.suspension import WAIT_STEP
-from guards.shared.trials import DRILL_STEP, VERDICT_TEMPLATE
+from guards.shared.argo.stages import ROUND
+from guards.shared.argo.step_names import WAIT_STEP
+from guards.shared.argo.trials import DRILL_STEP, VERDICT_TEMPLATE
 from guards.steps import run_step
 from guards.subcommand_parameters import BackstopParameters, RoundParameters, SubmitParameters, VerdictParameters
 

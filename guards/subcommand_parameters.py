@@ -10,10 +10,19 @@ from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from guards.parameters import CONTRACT, Scope
-from guards.shared.parameter_specs import parameter_specs, text_field
-from guards.shared.parameter_types import Count, Name, Names, OptionalName, Switch, Texts, parses_with
-from guards.shared.stages import Stage
-from guards.shared.trials import parse_trials
+from guards.shared.argo.stages import Stage
+from guards.shared.argo.trials import parse_trials
+from guards.shared.parameter_specs import (
+    Count,
+    Name,
+    Names,
+    OptionalName,
+    Switch,
+    Texts,
+    parameter_specs,
+    parses_with,
+    text_field,
+)
 
 NO_CONTROL_PLANES = "none"
 """The value of the backstop's `controlPlanes` that selects none. An empty value selects each TalosControlPlane."""

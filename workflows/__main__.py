@@ -25,7 +25,7 @@ def _run_app() -> None:
     # These imports are slow. Here, `main` catches a Ctrl-C during them, which would otherwise print a traceback.
     import typer
 
-    from guards.shared.cli_hints import PROGRAM
+    from guards.shared.messages.cli_hints import PROGRAM
     from workflows.cli import app
     from workflows.terminal import program
 

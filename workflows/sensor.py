@@ -23,8 +23,7 @@ from guards.kube.argo.triggered import TRIGGER_ARGUMENTS, build_triggered_run
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.fields import get_list, get_str
 from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import CLUSTER_LABEL, run_metadata
 from workflows.manifests import events
 from workflows.manifests.metadata import EVENT_SOURCE_ACCOUNT, SENSOR_ACCOUNT, SYNC_WAVE, Manifest, build_metadata
 from workflows.manifests.sizes import MAX_EVENTS_OBJECT_BYTES, assign_batch_names, split_by_size

@@ -16,20 +16,20 @@ from datetime import timedelta
 from hera.workflows import models
 
 from guards.parameters import Scope
+from guards.shared.argo.hooks import CALL_PARAMETER
+from guards.shared.argo.step_names import ENFORCED_OUTPUT, NOT_TERMINATED_STEP
+from guards.shared.argo.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
 from guards.shared.durations import parse_duration
-from guards.shared.ending_steps import NOT_TERMINATED_STEP
-from guards.shared.hooks import CALL_PARAMETER
 from guards.shared.naming import (
     DRILL_TEMPLATE,
     ENTRYPOINT,
     LOCK_NAMESPACE,
     RUN_RETENTION,
     WORKFLOW_TEMPLATE,
+    drill_metadata,
     instance_labels,
+    run_metadata,
 )
-from guards.shared.semaphore import ENFORCED_OUTPUT
-from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, SIDECAR_TRIAL, TRIALS_TEMPLATE
-from guards.shared.workflow_metadata import drill_metadata, run_metadata
 from workflows.manifests.argo import ending, scopes, steps, talosctl, ui_annotations
 from workflows.manifests.argo.arguments import build_run_arguments
 from workflows.manifests.argo.assembly import assemble_manifest

@@ -11,7 +11,7 @@ from ci.reference.examples import ROOT, example_index
 from ci.reference.exit_codes import exit_code_table
 from ci.reference.python_api import python_api
 from ci.reference.tags import rule_reference
-from guards.shared.hooks import HOOK_INPUTS
+from guards.shared.argo.hooks import HOOK_INPUTS
 from workflows import site
 from workflows.cli import app
 from workflows.live.output import document

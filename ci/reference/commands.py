@@ -10,7 +10,7 @@ import typer
 from typer.core import TyperCommand
 
 from guards.parameters import USER_PARAMETER_SPECS
-from guards.shared.cli_hints import MODULE_COMMAND, PROGRAM
+from guards.shared.messages.cli_hints import MODULE_COMMAND, PROGRAM
 from workflows.terminal.tasks import COMMANDS_BY_TASK
 
 

@@ -8,7 +8,7 @@ from string import Template
 import yaml
 
 from ci.reference.commands import anchor, table
-from guards.shared import rules
+from guards.shared.messages import rules
 from workflows.doctor.catalogue import CHECKS
 from workflows.gitops import findings
 from workflows.gitops.notices import protection

@@ -18,7 +18,7 @@ from guards.checks.session import WorkloadCluster, timed_session
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError
 from guards.shared.check_specs import Check, LinstorCheck, ObjectCheck, PrometheusCheck
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 
 @dataclass

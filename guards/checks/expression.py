@@ -17,7 +17,7 @@ from functools import lru_cache
 from typing import Any
 
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 _MAX_VALUE_CHARS = 60
 _MAX_ERROR_CHARS = 200

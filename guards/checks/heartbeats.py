@@ -24,7 +24,7 @@ from guards.kube.access import ANY_LABELS, LEASE
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_int, get_str, require_str, spec_changed_at
 from guards.kube.ports import Clock, Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 
 DEFAULT_LEASE_SECONDS = 40

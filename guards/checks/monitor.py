@@ -8,7 +8,7 @@ from guards.checks.outcome import MAX_OUTCOME_LENGTH, CheckOutcome, CheckState
 from guards.core.readings import CHECK_INTERVAL, CheckReading, merge_check_reading
 from guards.kube.ports import Clock
 from guards.shared.check_specs import Check
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 
 @dataclass

@@ -28,7 +28,7 @@ from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response, ResponseTooLarge, Transport
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 _MAX_RESULT_TYPE_CHARS = 20
 _MAX_SERIES_CHARS = 100

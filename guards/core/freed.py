@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 from guards.shared.stored import stored_as
 
 _MAX_ADDRESSES_IN_MESSAGE = 3

@@ -7,7 +7,7 @@ from typing import ClassVar, cast
 
 from guards.core.permits import Permit
 from guards.core.verdict import Finding
-from guards.shared.rules import RuleId
+from guards.shared.messages.rules import RuleId
 
 
 class MachineState(StrEnum):

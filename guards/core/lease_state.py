@@ -20,8 +20,8 @@ from guards.core.model import Snapshot
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import Exit
+from guards.shared.messages.text import all_commands_or_none
 from guards.shared.stored import stored_as
-from guards.shared.text import all_commands_or_none
 
 MAX_REFUSED_REBOOTS = 3
 """The number of refused reboots after which a run gives up on a machine."""

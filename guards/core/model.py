@@ -29,8 +29,8 @@ from guards.core.permits import Gate
 from guards.core.readings import CheckReading
 from guards.core.workloads import WorkloadReadings
 from guards.parameters import Role, Scope
-from guards.shared import resources
 from guards.shared.check_specs import Check
+from guards.shared.messages import cli_hints
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Boot, MachineDeletion
 from guards.shared.values import Ready as Ready
@@ -369,7 +369,7 @@ class Pool:
     @property
     def kubectl_resource(self) -> str:
         """The full name of the pool's kind, for kubectl."""
-        return resources.pool_resource_name(self.kind)
+        return cli_hints.pool_resource_name(self.kind)
 
     @property
     def reference(self) -> str:

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
+from guards.shared.messages.remedies import Remedy
+from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import Remedy
-from guards.shared.rules import RuleId
 from guards.shared.values import TalosInstallation
 
 

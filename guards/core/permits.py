@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from guards.core.replacements import ReplacementRecords
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 
 MACHINE = "Machine"
 MACHINE_SET = "MachineSet"

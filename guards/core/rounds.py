@@ -15,10 +15,10 @@ from typing import Annotated
 
 from guards.core.workloads import WorkloadBaseline
 from guards.parameters import Parameters
+from guards.shared.argo.hooks import Phase, select_hook_names
+from guards.shared.argo.stages import Stage
 from guards.shared.durations import format_duration
-from guards.shared.hooks import Phase, select_hook_names
-from guards.shared.remedies import Remedy
-from guards.shared.stages import Stage
+from guards.shared.messages.remedies import Remedy
 from guards.shared.storage import parse_storage
 from guards.shared.stored import stored_as
 

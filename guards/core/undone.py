@@ -12,8 +12,8 @@ from guards.core.replacements import Replacement
 from guards.core.rounds import Preparation
 from guards.core.verdict import Result
 from guards.parameters import Parameters, Scope
-from guards.shared.hooks import Phase, select_hook_names
-from guards.shared.remedies import Remedy
+from guards.shared.argo.hooks import Phase, select_hook_names
+from guards.shared.messages.remedies import Remedy
 from guards.shared.storage import storage_step_inputs
 
 # The texts of the two remedies after a stop.

@@ -17,12 +17,12 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.exits import Exit
-from guards.shared import sentences
-from guards.shared.remedies import Remedy, sort_by_risk
-from guards.shared.rules import RuleId, StoredRuleId
+from guards.shared.argo.step_names import RULE_KEY_PREFIX
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Remedy, sort_by_risk
+from guards.shared.messages.rules import RuleId, StoredRuleId
+from guards.shared.messages.text import printable, truncate_bytes
 from guards.shared.stored import stored_as
-from guards.shared.suspension import RULE_KEY_PREFIX
-from guards.shared.text import printable, truncate_bytes
 
 _NO_RULE: StoredRuleId = ""
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Annotated, Protocol
 
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 from guards.shared.stored import stored_as
 
 COMPARISON_STABLE_FOR = timedelta(seconds=30)

@@ -10,9 +10,9 @@ from itertools import product
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Parameters
-from guards.shared.hooks import DRY_RUN_INPUT, Phase, encode_hook_inputs, pool_name, select_hook_names
+from guards.shared.argo.hooks import DRY_RUN_INPUT, Phase, encode_hook_inputs, pool_name, select_hook_names
+from guards.shared.argo.trials import NODES_INPUT, PREPARED_BY_INPUT, trial_name
 from guards.shared.storage import storage_step_inputs
-from guards.shared.trials import NODES_INPUT, PREPARED_BY_INPUT, trial_name
 
 
 def build_trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> str:

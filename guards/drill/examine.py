@@ -38,12 +38,12 @@ from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.runner.notifier import Receiver
+from guards.shared.argo.hooks import CALL_PARAMETER
+from guards.shared.argo.trials import ROWS_OUTPUT
 from guards.shared.check_specs import decode_checks
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes
-from guards.shared.sentences import format_with_remedies
-from guards.shared.trials import ROWS_OUTPUT
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access

@@ -16,7 +16,7 @@ from typing import Literal
 
 from pydantic import TypeAdapter
 
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
 MAX_ITEM_WIDTH = 36

@@ -21,20 +21,15 @@ from guards.core.verdict import Finding, Result
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_rows, summarize_rows
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.event_output import get_input, get_output
-from guards.kube.argo.nodes import FAILED_PHASES, list_argo_nodes, sort_by_start_time
+from guards.kube.argo.nodes import FAILED_PHASES, get_input, get_output, list_argo_nodes, sort_by_start_time
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import SCOPES
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import CALL_PARAMETER, HOOK_TEMPLATE_PREFIX, hook_names_in_call
-from guards.shared.log_tail import flatten_hook_message
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
-from guards.shared.text import printable
-from guards.shared.trials import (
+from guards.shared.argo.hooks import CALL_PARAMETER, HOOK_TEMPLATE_PREFIX, hook_names_in_call
+from guards.shared.argo.trials import (
     DRILL_STEP,
     ROWS_OUTPUT,
     SIDECAR_TRIAL,
@@ -44,6 +39,10 @@ from guards.shared.trials import (
     TrialMethod,
     parse_trials,
 )
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.log_tail import flatten_hook_message
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.messages.text import printable
 from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0

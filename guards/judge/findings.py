@@ -12,8 +12,8 @@ from enum import StrEnum
 from guards.core.wording import join_truncated
 from guards.judge.successor import ConfigObject, Successor
 from guards.shared.located import YamlNode
+from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import is_waived, waiver_instructions
-from guards.shared.rules import RuleId
 
 
 class RuleLevel(StrEnum):

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from guards.core.model import Pool, Strategy
 from guards.core.preconditions.images import Image, ImageProblem
 from guards.parameters import Scope
-from guards.shared import yaml_errors, yaml_reading
+from guards.shared import yaml_reading
 from guards.shared.located import SourceLocation, YamlNode
 from guards.talos.versions import MinorVersion
 
@@ -110,7 +110,7 @@ def parse_patch_text(text: YamlNode) -> list[YamlNode]:
     """Return the YAML documents in a string. Raises InvalidPatchYaml."""
     try:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
-    except (yaml_errors.InvalidYaml, yaml_errors.YamlLimitExceeded, RecursionError, ValueError):
+    except (yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError):
         # The parser's error is dropped, because it can quote a secret in the patch.
         raise InvalidPatchYaml("is not YAML", text.place) from None
 

@@ -13,8 +13,8 @@ from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import find_image_versions
 from guards.judge.successor import BLANK_POOL, Successor
 from guards.judge.talos_images import image_tag, kubernetes_images
-from guards.shared import sentences
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import safe_remedy
 from guards.talos.versions import parse_minor_version
 
 _MAX_VERSION_CHARS = 99

@@ -1,1 +1,8 @@
-"""Access to the management cluster: the API client, and parsers from API objects to the model in `guards.core`."""
+"""Access to the management cluster: the API client, and parsers from API objects to the model in `guards.core`.
+
+Start at `ports`, which `api/` implements. `capi/` reads a Cluster into a Snapshot, `argo/` reads a run's Workflow,
+`lease/` has the lock and the stored state, and `permits` reads and writes the RolloutPermit.
+
+A new API request needs its kind in `access` and its rule in `rbac`; tests/workflows/manifests/test_rbac.py checks both.
+The `legacy` modules parse text that earlier releases stored, so their patterns must not change.
+"""

@@ -6,8 +6,8 @@ All derive from `KubeError`, and each has the exit code that it causes.
 from typing import Self
 
 from guards.exits import Exit
-from guards.shared import sentences
-from guards.shared.remedies import Remedy
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Remedy
 
 
 class KubeError(Exception):

@@ -1,9 +1,16 @@
 """Strict accessors for JSON fields.
 
 A wrong type raises Malformed, and the caller decides what an absent field means.
+
+A parser that is given only a part, such as a condition, does not know which object it belongs to.
+`attribute_to_object` finds the object, and rewrites the parser's error:
+
+    before    ? ?/?: reason is '5', expected a string
+    after     Machine default/cp-1: status.conditions[2].reason is '5', expected a string
 """
 
 import re
+from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -241,3 +248,30 @@ def get_owner(obj: Object) -> Owner:
     """Return the kind and UID of the object's controller."""
     reference = get_controller_ref(obj) or {}
     return Owner(get_str(reference, "kind"), get_str(reference, "uid"))
+
+
+def attribute_to_object(error: Malformed, objects: Iterable[Object]) -> Malformed:
+    """Return the error with the object and full path of its field, or unchanged if none of `objects` has that part."""
+    if error.path_root is None:
+        return error
+    for item in objects:
+        if path := _path_to(error.path_root, item):
+            return Malformed(describe_object(item), f"{path.removeprefix('.')}.{error.problem}", error.field_path)
+    return error
+
+
+def _path_to(part: object, value: object) -> str:
+    """Return a path such as `.status.conditions[2]`. Empty unless `part` itself, not a copy, is inside `value`."""
+    if isinstance(value, dict):
+        children = {f".{key}": child for key, child in value.items()}
+    elif isinstance(value, list):
+        children = {f"[{index}]": child for index, child in enumerate(value)}
+    else:
+        return ""
+
+    for segment, child in children.items():
+        if child is part:
+            return segment
+        if rest := _path_to(part, child):
+            return segment + rest
+    return ""

@@ -14,10 +14,10 @@ from typing import Any, cast
 from guards.core.lease_state import LastRun
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Risk
-from guards.shared.rules import RuleId
-from guards.shared.text import split_clauses
+from guards.shared.argo.hooks import Phase
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.rules import RuleId
+from guards.shared.messages.text import split_clauses
 
 _PAUSE_COMMANDS = re.compile(
     r"\.? Brake: (?:"

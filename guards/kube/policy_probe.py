@@ -25,8 +25,8 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Invalid
 from guards.kube.permits import OUTDATED_ADVICE, parse_gate, with_status
 from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_DELETE_MARKER, GATES_SPEC_MARKER
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
-from guards.shared.policy_reply import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_DELETE_MARKER, GATES_SPEC_MARKER
 
 _PROBE = {"probe": True, "currentSets": {}}
 """The RolloutPermit status that is sent in a dry-run update to test whether the admission policy is active.

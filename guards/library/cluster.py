@@ -19,8 +19,7 @@ from guards.flags import BadInput, read_parameters
 from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
-from guards.kube.api.connect import connect
-from guards.kube.api.service_account import IN_CLUSTER
+from guards.kube.api.connect import IN_CLUSTER, connect
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
@@ -34,10 +33,10 @@ from guards.library import sources
 from guards.library.results import GuardError
 from guards.library.sources import ReadOnlyCluster, Recording
 from guards.parameters import KNOBS, Scope
-from guards.shared.cli_hints import reword_for_python_api
+from guards.shared.messages.cli_hints import reword_for_python_api
+from guards.shared.messages.text import short_repr
 from guards.shared.naming import ARGO_NAMESPACE, GUARDS_ACCOUNT, WORKFLOW_TEMPLATE, lease_name, permit_name
 from guards.shared.site_values import read_site_values
-from guards.shared.text import short_repr
 
 Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
 """A function that opens a management cluster and its clock for one call."""

@@ -28,8 +28,8 @@ from guards.parameters import Parameters, format_parameters
 from guards.probes.prober import Prober
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
+from guards.shared.messages.text import short_repr
 from guards.shared.preconditions import Probe, parse_probes
-from guards.shared.text import short_repr
 
 POLL_INTERVAL = timedelta(seconds=10)
 

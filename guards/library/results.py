@@ -9,8 +9,8 @@ from typing import Literal
 
 from guards.core import verdict
 from guards.exits import Exit
-from guards.shared import remedies
-from guards.shared.rules import RuleId
+from guards.shared.messages import remedies
+from guards.shared.messages.rules import RuleId
 
 DecisionName = Literal["", "roll", "converged", "scaling", "bootstrapping", "unhealthy", "refused", "superseded"]
 

@@ -22,14 +22,13 @@ from guards.kube.access import (
     Kind,
     pluralize_kind,
 )
-from guards.kube.attribution import attribute_to_object
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
-from guards.kube.fields import describe_object, get_dict, get_label, get_list, get_str
+from guards.kube.fields import attribute_to_object, describe_object, get_dict, get_label, get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.library.results import GuardError
+from guards.shared.messages.text import short_repr
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.text import short_repr
 
 T = TypeVar("T")
 

@@ -20,7 +20,7 @@ from guards.core.history import (
 )
 from guards.core.verdict import shrink_findings
 from guards.output.timeline import HeadTailBuffer
-from guards.shared.text import all_commands_or_none, printable, truncate_bytes
+from guards.shared.messages.text import all_commands_or_none, printable, truncate_bytes
 
 EVENTS_OUTPUT = "events"
 MAX_EVENTS_BYTES = 72 * 1024

@@ -31,9 +31,10 @@ from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
 from guards.output.timeline import MAX_RETRIED_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline
-from guards.shared import sentences, suspension
-from guards.shared.stages import display_name
-from guards.shared.text import printable
+from guards.shared.argo import step_names
+from guards.shared.argo.stages import display_name
+from guards.shared.messages import sentences
+from guards.shared.messages.text import printable
 
 TERMINATION_LOG = Path("/dev/termination-log")
 OUTPUTS_FOLDER = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
@@ -247,7 +248,7 @@ class Journal:
         self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(MAX_SUMMARY_BYTES)})
         self.write_outputs(_suspension_outputs(result))
         if self._is_wait_step:
-            self.write_outputs({suspension.RELEASED_OUTPUT: self.cancelled_approval})
+            self.write_outputs({step_names.RELEASED_OUTPUT: self.cancelled_approval})
 
         may_run_again = result.exit in RETRIED_EXIT_CODES or result.suspension or self._is_wait_step
         history = self._short_history if may_run_again else self._full_history
@@ -310,17 +311,17 @@ def _suspension_outputs(result: Result) -> dict[str, str]:
     wait = result.suspension
     if wait is None:
         return {}
-    duration = suspension.INDEFINITE
+    duration = step_names.INDEFINITE
     if result.resume_in:
         duration = f"{math.ceil(result.resume_in.total_seconds())}s"
 
     waiting_subject = wait.delayed_machines_text or "rollout"
     reason = printable(sentences.format_findings([wait.finding], LINE_LIMIT), LINE_LIMIT)
     return {
-        suspension.SUSPEND_OUTPUT: duration,
-        suspension.REASON_OUTPUT: _escape_tags(reason),
-        suspension.KEY_OUTPUT: _escape_tags(wait.suspension_key),
-        suspension.TITLE_OUTPUT: display_name(f"{waiting_subject}-waits-for-{wait.rule}"),
+        step_names.SUSPEND_OUTPUT: duration,
+        step_names.REASON_OUTPUT: _escape_tags(reason),
+        step_names.KEY_OUTPUT: _escape_tags(wait.suspension_key),
+        step_names.TITLE_OUTPUT: display_name(f"{waiting_subject}-waits-for-{wait.rule}"),
     }
 
 

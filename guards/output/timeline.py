@@ -3,7 +3,7 @@
 from collections import deque
 from typing import Generic, TypeVar
 
-from guards.shared.text import truncate_bytes
+from guards.shared.messages.text import truncate_bytes
 
 MAX_ATTEMPT_LOG_BYTES = 16 * 1024
 MAX_RETRIED_LOG_BYTES = 8 * 1024

@@ -12,7 +12,7 @@ from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.parameters import Remediate
 from guards.probes.context import ProbeContext
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
 

@@ -10,8 +10,7 @@ from guards.core.outcomes import PreconditionOutcome
 from guards.kube.access import MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.references import parse_reference
-from guards.kube.capi.templates import parse_machine_template
+from guards.kube.capi.templates import parse_machine_template, parse_reference
 from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.fields import get_dict, get_int, require_str
 from guards.kube.ports import ManagementCluster, Object

@@ -12,9 +12,9 @@ from guards.core.hosts.tracking import find_host_replacement
 from guards.core.poll import Poll
 from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import FailedRead, failed_read_remedies, read_workload_cluster
-from guards.shared.remedies import in_workload_cluster
+from guards.shared.messages.remedies import in_workload_cluster
+from guards.shared.messages.text import printable
 from guards.shared.storage import parse_storage
-from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import HostWipe, find_wipe_losses
 

@@ -20,7 +20,7 @@ from guards.probes.node_holds import (
     is_first_rolling_pool,
 )
 from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.storage import parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.contradictions import Contradiction, find_contradictions

@@ -25,8 +25,8 @@ from guards.probes.node_holds import (
     rolling_pools,
 )
 from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
+from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import is_waived
-from guards.shared.rules import RuleId
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import NodeHold
 from guards.storage.unguarded import advice

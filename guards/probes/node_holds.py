@@ -11,16 +11,16 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.access import MACHINE
-from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.capi.teardown import read_drain_timeout
 from guards.kube.fields import get_annotation
 from guards.kube.ports import Object
 from guards.probes.circumstances import deletes_nodes_at_once
 from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import FailedRead, failed_read_remedies
+from guards.shared.messages.remedies import in_workload_cluster
+from guards.shared.messages.rules import RuleId
+from guards.shared.messages.text import printable
 from guards.shared.naming import CLUSTER_LABEL, SKIP_DRAIN
-from guards.shared.remedies import in_workload_cluster
-from guards.shared.rules import RuleId
-from guards.shared.text import printable
 from guards.storage.copies import NodeHold
 
 HoldsByNode = Mapping[str, list[NodeHold]]

@@ -17,8 +17,8 @@ from guards.kube.fields import get_dict, get_list, get_str, is_deleting
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
-from guards.shared.remedies import Remedy, safe_remedy
-from guards.shared.text import printable
+from guards.shared.messages.remedies import Remedy, safe_remedy
+from guards.shared.messages.text import printable
 from guards.shared.values import Reference
 
 _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")

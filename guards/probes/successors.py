@@ -14,8 +14,8 @@ from guards.judge.successor import Capabilities, Successor
 from guards.kube.errors import KubeError, Unauthenticated, VersionRegressed
 from guards.probes.context import ProbeContext
 from guards.probes.successor_reader import read_successor, with_members
-from guards.shared.remedies import safe_remedy
-from guards.shared.text import printable
+from guards.shared.messages.remedies import safe_remedy
+from guards.shared.messages.text import printable
 
 IMAGE_RULES = tuple(rule for rule in RULES if rule.precondition_id == "missing-image")
 CONFIGURATION_RULES = tuple(rule for rule in RULES if rule not in (*IMAGE_RULES, *GATE_VERSION_RULES))

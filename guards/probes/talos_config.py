@@ -15,7 +15,7 @@ from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
 from guards.probes.successor_reader import read_successor, with_members
 from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
 
 

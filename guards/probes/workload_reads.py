@@ -15,8 +15,8 @@ from guards.kube.api.client import Client
 from guards.kube.api.transport import TIMEOUT_FAILURE, ConnectionFailed
 from guards.kube.errors import KubeError
 from guards.probes.context import ProbeContext
-from guards.shared.cli_hints import cli_hint
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 
 T = TypeVar("T")

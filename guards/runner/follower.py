@@ -20,21 +20,24 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
-from guards.kube.argo.built_in_steps import result_from_finished_steps
-from guards.kube.argo.early_failures import find_queue_failure
-from guards.kube.argo.failures import parse_failure_message
 from guards.kube.argo.nodes import list_argo_nodes, sort_by_start_time
-from guards.kube.argo.queue import QueuePeriod, in_queue_since
+from guards.kube.argo.run_result import (
+    deleted_run_result,
+    find_queue_failure,
+    parse_failure_message,
+    result_from_finished_steps,
+    reword_if_stopped,
+)
 from guards.kube.argo.run_status import is_suspended
 from guards.kube.argo.step_results import read_steps
-from guards.kube.argo.stops import deleted_run_result, reword_if_stopped
+from guards.kube.argo.synchronization import QueuePeriod, in_queue_since
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.runner.poller import MANAGEMENT_OUTAGE_LIMIT
+from guards.shared.argo.step_names import HOOKS_ENDED_STEP
 from guards.shared.durations import format_duration
-from guards.shared.ending_steps import HOOKS_ENDED_STEP
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 POLL_SECONDS = 5.0
 """Seconds between polls; a watch event ends the pause early."""

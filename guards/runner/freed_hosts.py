@@ -54,7 +54,7 @@ from guards.runner.permit_writer import age_on_both_clocks
 from guards.runner.renewal import MAX_SNAPSHOT_AGE
 from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.values import TalosInstallation
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 from guards.talos.ports import MACHINE_QUERY_SECONDS, Channel, OutcomeUnknown, TalosError, TalosHosts

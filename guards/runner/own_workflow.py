@@ -13,8 +13,8 @@ from guards.core.rounds import WORKFLOW_FULL_KEY, RoundsStatus
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.endings import has_failed_for_size
-from guards.kube.argo.hook_pods import describe_unscheduled_hook, is_failed_hook
+from guards.kube.argo.backstop import has_failed_for_size
+from guards.kube.argo.hooks import describe_unscheduled_hook, is_failed_hook
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import (
@@ -30,7 +30,7 @@ from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
-from guards.shared.remedies import new_run_remedy
+from guards.shared.messages.remedies import new_run_remedy
 
 
 @dataclass

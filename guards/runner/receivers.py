@@ -25,9 +25,9 @@ from urllib.parse import urlsplit, urlunsplit
 
 from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.parameters import Notify
-from guards.shared import remedy_wording
-from guards.shared.remedies import Remedy, remedy_to_json
-from guards.shared.text import truncate_bytes
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Remedy, remedy_to_json
+from guards.shared.messages.text import truncate_bytes
 from guards.shared.urls import split_login
 
 NTFY_LIMIT = 4_095
@@ -221,7 +221,7 @@ def _format_text(
     reserved_for_cause = min(len(cause.encode()), limit // 8)
 
     advice = ""
-    for introduction, remedy in remedy_wording.with_connecting_words(message.advice):
+    for introduction, remedy in sentences.with_connecting_words(message.advice):
         lines = _format_remedy(introduction, remedy, escape, format_command)
         if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
@@ -236,7 +236,7 @@ def _format_remedy(
 ) -> str:
     """Return the remedy's instructions and commands, each after a line break."""
     lines = ""
-    for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
+    for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
         instruction = introduction + text if index == 0 else text
         capitalized = instruction[0].upper() + instruction[1:]
         punctuation = ":" if commands else "."

@@ -33,11 +33,10 @@ from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.endings import classify_deliberate_end, classify_ending
+from guards.kube.argo.backstop import classify_deliberate_end, classify_ending, read_submission
 from guards.kube.argo.nodes import count_attempts
+from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.submissions import read_submission
-from guards.kube.argo.workflow import derive_run_result
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
@@ -46,8 +45,8 @@ from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import RecordUpdate, read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, AutomaticRuns, Parameters
+from guards.shared.messages.sentences import format_failure
 from guards.shared.naming import SUBMITTED_BY, WORKFLOW_SUBMITTER_PREFIX, lease_name
-from guards.shared.sentences import format_failure
 
 
 def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:

@@ -28,19 +28,17 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.attempts import has_failed_permanently, wake_argo
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import find_supervisor_node, latest_round_number
 from guards.kube.argo.run_status import finished_reason
-from guards.kube.argo.step_results import read_retried_step
+from guards.kube.argo.step_results import has_failed_permanently, read_retried_step, wake_argo
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.fields import get_str
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import FINISHED_PHASES
-from guards.kube.lease.parsing import parse_lease_state
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
-from guards.shared.naming import lease_name
-from guards.shared.stages import (
+from guards.shared.argo.stages import (
     MACHINE_TEMPLATE,
     NO_ROUND,
     NUMBER_INPUT,
@@ -52,6 +50,7 @@ from guards.shared.stages import (
     Stage,
     display_name,
 )
+from guards.shared.naming import lease_name
 from guards.subcommand_parameters import RoundParameters
 
 MIN_POLL_INTERVAL = timedelta(seconds=1)

@@ -43,7 +43,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
-from guards.kube.lease.encoding import fits_in_lease
+from guards.kube.lease.annotations import fits_in_lease
 from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal

@@ -11,7 +11,7 @@ from dataclasses import replace
 from guards.core.verdict import Decision, Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
-from guards.kube.argo import mutex
+from guards.kube.argo import synchronization
 from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.triggered import build_run_workflow, find_undeclared_arguments
 from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
@@ -19,7 +19,9 @@ from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
-from guards.shared.cli_hints import cli_hint
+from guards.shared.argo.step_names import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
 from guards.shared.naming import (
     INSTANCE_LABEL,
     SUBMITTED_BY,
@@ -28,8 +30,6 @@ from guards.shared.naming import (
     WORKFLOW_TEMPLATE,
     run_name_prefix,
 )
-from guards.shared.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
-from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
 from guards.subcommand_parameters import SubmitParameters
 
 MAX_FINDINGS_BYTES = 16_000
@@ -149,7 +149,9 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
 def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
     """Refuse if the user's Workflow holds the cluster's mutex around this step, which would deadlock the run."""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if mutex.holds_mutex_during_node(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
+    if synchronization.holds_mutex_during_node(
+        workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name
+    ):
         cause = (
             f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
             f"{parameters.cluster_name}, so the run would wait for it for ever"

@@ -1,1 +1,6 @@
-"""Names and formats that the steps and the exported manifests share."""
+"""Names and formats that the steps and the exported manifests share.
+
+`naming` has the names of objects, labels and annotations, and `argo/` those of the Workflow's steps. `messages/` has
+the advice in messages. `site_values` carries each cluster's settings to the pods; `canary`, `check_specs`,
+`preconditions`, `storage` and `windows` each define one of them. To rename a stored field, see `stored`.
+"""

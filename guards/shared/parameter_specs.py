@@ -1,15 +1,26 @@
-"""Declare parameters as pydantic fields, and derive their names, flags and environment variables.
+"""Declare run parameters as pydantic fields: their types, names, flags and environment variables.
 
 The field `poll_interval` is `pollInterval` in the Workflow, `--poll-interval` as a flag, and
 `CAPI_ROLLOUT_POLL_INTERVAL` in the environment.
+
+Argo passes every parameter as text, such as "30s", "true" or "a,b". The types here parse that text strictly, and also
+accept the equivalent Python value.
 """
 
+import re
+from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import StrEnum
-from typing import Any
+from typing import Annotated, Any
 
-from pydantic import BaseModel, Field
+from pydantic import AfterValidator, BaseModel, BeforeValidator, Field
 from pydantic.alias_generators import to_camel
+
+from guards.shared.argo.hooks import parse_hooks
+from guards.shared.canary import parse_canary
+from guards.shared.durations import parse_duration
+from guards.shared.preconditions import validate_waiver
 
 ENV_PREFIX = "CAPI_ROLLOUT_"
 
@@ -18,6 +29,11 @@ text_field: Any = Field
 
 The default is validated like any value that the Workflow passes.
 """
+
+_DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+_DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
+
+Waiver = Annotated[str, AfterValidator(validate_waiver)]
 
 
 def template_field(default: str, **options: Any) -> Any:
@@ -68,3 +84,89 @@ def parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
             )
         )
     return tuple(specs)
+
+
+def _validate_name(text: str) -> str:
+    if not _DNS_LABEL.fullmatch(text):
+        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9 and '-', at most 63 characters)")
+    return text
+
+
+def _validate_optional_name(text: str) -> str:
+    if text and not _DNS_NAME.fullmatch(text):
+        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9, '-' and '.', at most 253 characters)")
+    return text
+
+
+def _validate_count(value: object) -> object:
+    """Accept only up to five digits as text. pydantic alone would also accept "-1" and "1.0"."""
+    if isinstance(value, str) and not re.fullmatch(r"\d{1,5}", value):
+        raise ValueError(f"{value!r} is not a whole number")
+    return value
+
+
+def _validate_boolean(value: object) -> object:
+    """Accept only "true" and "false" as text. pydantic alone would also accept "yes" and "1"."""
+    if isinstance(value, str) and value not in ("true", "false"):
+        raise ValueError(f"{value!r} is neither 'true' nor 'false'")
+    return value
+
+
+def _parse_duration_text(value: object) -> object:
+    return parse_duration(value) if isinstance(value, str) else value
+
+
+def _validate_positive(value: timedelta) -> timedelta:
+    if value <= timedelta(0):
+        raise ValueError("must be longer than 0s")
+    return value
+
+
+def _split_names(value: object) -> object:
+    return tuple(value.split(",")) if isinstance(value, str) else value
+
+
+def _split_optional_names(value: object) -> object:
+    if not value:
+        return ()  # splitting "" would give one empty name
+    return _split_names(value)
+
+
+def _split_machine_names(value: object) -> object:
+    """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
+    if not isinstance(value, str):
+        return value
+    names = value.replace(",", " ").split()
+    return tuple(dict.fromkeys(names))  # without duplicates, in order
+
+
+def parses_with(parse: Callable[[str], object]) -> AfterValidator:
+    """Return a validator that keeps a parameter as text, and rejects it if `parse` raises ValueError."""
+
+    def validate(text: str) -> str:
+        parse(text)
+        return text
+
+    return AfterValidator(validate)
+
+
+Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
+"""A comma-separated list of any strings, which may be empty."""
+
+Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
+HooksText = Annotated[str, parses_with(parse_hooks)]
+CanaryText = Annotated[str, parses_with(parse_canary)]
+
+Name = Annotated[str, AfterValidator(_validate_name)]
+"""A DNS label, such as the name of a namespace."""
+Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]
+OptionalName = Annotated[str, AfterValidator(_validate_optional_name)]
+"""An object's name, or "". Unlike a `Name`, it may contain dots and have up to 253 characters."""
+PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_optional_names)]
+MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_machine_names)]
+
+Count = Annotated[int, BeforeValidator(_validate_count)]
+Switch = Annotated[bool, BeforeValidator(_validate_boolean)]
+Duration = Annotated[timedelta, BeforeValidator(_parse_duration_text)]
+Period = Annotated[timedelta, BeforeValidator(_parse_duration_text), AfterValidator(_validate_positive)]
+"""A duration that is longer than zero."""

@@ -13,7 +13,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from itertools import chain
 
-from guards.shared.rules import PRECONDITION_RULES, RuleId
+from guards.shared.messages.rules import PRECONDITION_RULES, RuleId
 
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(

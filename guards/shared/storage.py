@@ -1,9 +1,12 @@
-"""The entries of `storage` in `rollout.yaml`, as the steps receive them.
+"""How a rollout accounts for data: the entries of `storage` and `volumes` in `rollout.yaml`, as the steps receive them.
 
-An entry names a storage system of the workload cluster, such as Rook, whose data a rollout must protect. It expands
-into health checks and into built-in hooks, the *storage steps*. The run parameter `storage` holds the entries as JSON:
+An entry of `storage` names a storage system of the workload cluster, such as Rook, whose data a rollout must protect.
+It expands into health checks and into built-in hooks, the *storage steps*. The run parameter holds the entries as JSON:
 
     [{"kind": "rook", "disks": "wiped", "namespace": "rook-ceph", "grace_seconds": 300}]
+
+A replacement can also destroy volumes that no such entry protects. An entry of `volumes` declares why a rollout is safe
+for those: their data is stored outside the cluster, or may be lost, or a named health check covers it.
 """
 
 import hashlib
@@ -14,10 +17,17 @@ from functools import cache
 
 from pydantic import TypeAdapter
 
-from guards.shared.hooks import STORAGE_ENTRY_INPUT
+from guards.shared.argo.hooks import STORAGE_ENTRY_INPUT
 
 _MAX_NAME_CHARS = 40
 _DIGEST_CHARS = 8
+
+ACCESS_ARGUMENT = "access"
+"""The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
+WORKFLOW_ENV_VAR = "ROLLOUT_WORKFLOW"
+"""The environment variable with the Workflow of a storage step, as NAMESPACE/NAME/UID."""
+TRIAL_ARGUMENT = "trial"
+"""The argument of `python -m guards.storage` that tries a hook phase with the read-only account."""
 
 
 class StorageKind(StrEnum):
@@ -43,12 +53,6 @@ DEFAULT_NAMESPACES = {
     StorageKind.LINSTOR: "piraeus-datastore",
 }
 """The default namespace of each system."""
-ACCESS_ARGUMENT = "access"
-"""The argument of `python -m guards.storage` that only verifies the permissions of later steps."""
-WORKFLOW_ENV_VAR = "ROLLOUT_WORKFLOW"
-"""The environment variable with the Workflow of a storage step, as NAMESPACE/NAME/UID."""
-TRIAL_ARGUMENT = "trial"
-"""The argument of `python -m guards.storage` that tries a hook phase with the read-only account."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,3 +111,37 @@ def storage_step_inputs(text: str, values: Mapping[str, str]) -> dict[str, dict[
     for entry in parse_storage(text):
         inputs_by_hook[entry.name] = {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values}
     return inputs_by_hook
+
+
+class Data(StrEnum):
+    """Why a run need not wait for the data of a volume."""
+
+    EXTERNAL = "external"
+    DISPOSABLE = "disposable"
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeDeclaration:
+    """What the user has stated about the volumes of a driver, of a StorageClass, or of both."""
+
+    driver: str | None = None
+    storage_class: str | None = None
+    """The name of the StorageClass. None matches every class, and "" matches the volumes that have no class."""
+    data: Data | None = None
+    check: str | None = None
+    """The name of the health check that covers these volumes."""
+
+
+_DECLARATIONS = TypeAdapter(tuple[VolumeDeclaration, ...], config={"defer_build": True})
+
+
+def encode_volumes(declarations: Iterable[VolumeDeclaration]) -> str:
+    """Return the run parameter `volumes`."""
+    entries = tuple(declarations)
+    return _DECLARATIONS.dump_json(entries, exclude_none=True).decode() if entries else ""
+
+
+@cache
+def parse_volumes(text: str) -> tuple[VolumeDeclaration, ...]:
+    """Parse the run parameter `volumes`. Raises ValueError."""
+    return _DECLARATIONS.validate_json(text) if text else ()

@@ -1,17 +1,32 @@
-"""Weekly maintenance windows, and the periods during which they are open."""
+"""Weekly maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`, and the periods during which they are open.
 
+The defaults are every day and UTC.
+"""
+
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, time, timedelta, tzinfo
+from itertools import takewhile
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
-MAX_WINDOW_DURATION = timedelta(days=7)
+from guards.shared.durations import parse_duration
 
-_DAYS_BACK = MAX_WINDOW_DURATION.days
+DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+_MAX_WINDOW_DURATION = timedelta(days=7)
+
+_DAYS_BACK = _MAX_WINDOW_DURATION.days
 """How many days ago a window that is still open can have begun."""
 _DAYS_AHEAD = 14
+
+_DAY = timedelta(days=1)
+_FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_DAY_NUMBERS = {name: number % len(DAYS) for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
+_TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
+_DASH = re.compile(r"[\u2010-\u2015\u2212]")
+"""The dashes that an editor or a calendar writes instead of a hyphen."""
+_ZONE = re.compile(r"[A-Za-z][\w+/-]*")
 
 
 class WindowOccurrence(NamedTuple):
@@ -87,3 +102,113 @@ def upcoming_occurrences(windows: Iterable[Window], now: datetime) -> list[Windo
         else:
             merged.append(occurrence)
     return [occurrence for occurrence in merged if occurrence.ends_at.timestamp() > now.timestamp()]
+
+
+def parse_windows(text: str) -> tuple[Window, ...]:
+    """Parse a semicolon-separated list of maintenance windows. Raises ValueError."""
+    return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
+
+
+def parse_window(text: str) -> Window:
+    """Parse one maintenance window. If it is invalid, raise a ValueError that explains what is wrong."""
+    normalized = " ".join(_DASH.sub("-", text).split())
+    normalized = re.sub(r" ?([,-]) ?", r"\1", normalized)  # makes one word of `sat, sun` and of `22:00 - 04:00`
+    try:
+        return _parse_words(normalized.split())
+    except ValueError as error:
+        raise ValueError(f"{text!r} is not a maintenance window: {error}") from error
+
+
+def _parse_words(words: list[str]) -> Window:
+    """Parse the words of `[DAYS] START DURATION [ZONE]` or `[DAYS] START-END [ZONE]`."""
+    time_index = _index_of_start_time(words)
+    days = _parse_days(",".join(words[:time_index]))
+    start_text, dash, end_text = words[time_index].partition("-")
+    rest = words[time_index + 1 :]
+
+    start = _parse_time_of_day(start_text)
+    if dash:
+        zone_words = rest
+        duration = _duration_until(end_text, start)
+        if not duration:
+            raise ValueError(f"it starts and ends at {start_text}; for a whole day write {start_text} 24h")
+    elif rest and _is_duration(rest[0]):
+        # A duration may consist of several words, as in `1h 30m`.
+        parts = list(takewhile(lambda word: word[0].isdigit(), rest))
+        duration = _parse_duration_words(parts)
+        zone_words = rest[len(parts) :]
+    else:
+        raise ValueError(f"it has no duration or end; write for example {start_text} 6h or 22:00-04:00")
+
+    return Window(
+        weekdays=days,
+        start_time=(datetime.min + start).time(),
+        duration=duration,
+        time_zone_name=_parse_zone_name(zone_words),
+        has_fixed_end=bool(dash),
+    )
+
+
+def _index_of_start_time(words: list[str]) -> int:
+    for index, word in enumerate(words):
+        if word[0].isdigit() and ":" in word:
+            return index
+    problem = "it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin"
+    if " ".join(words).lower() in _DAY_NUMBERS:  # a lone day: YAML has split the window at its comma
+        problem += "; in a [list], quote a window that contains a comma"
+    raise ValueError(problem)
+
+
+def _parse_days(text: str) -> tuple[int, ...]:
+    """Return the listed days. A range may wrap around the end of the week."""
+    days: list[int] = []
+    for part in (text or "mon-sun").split(","):
+        first, dash, last = part.partition("-")
+        begin = _parse_day(first)
+        end = _parse_day(last) if dash else begin
+        day_count = (end - begin) % len(DAYS) + 1
+        days += [(begin + offset) % len(DAYS) for offset in range(day_count)]
+    return tuple(days)
+
+
+def _parse_day(name: str) -> int:
+    if name.lower() not in _DAY_NUMBERS:
+        raise ValueError(f"{name!r} is not a day; use {','.join(DAYS)} or a range like mon-fri")
+    return _DAY_NUMBERS[name.lower()]
+
+
+def _parse_time_of_day(text: str) -> timedelta:
+    """Parse `HH:MM` into the time since midnight."""
+    match = _TIME.fullmatch(text)
+    if not match:
+        raise ValueError(f"{text!r} is not a time from 0:00 to 23:59")
+    return timedelta(hours=int(match[1]), minutes=int(match[2]))
+
+
+def _duration_until(end_text: str, start: timedelta) -> timedelta:
+    """Return the time from `start` to the end `HH:MM`. An end before the start is on the next day."""
+    if end_text == "24:00":
+        return _DAY - start
+    return (_parse_time_of_day(end_text) - start) % _DAY
+
+
+def _is_duration(word: str) -> bool:
+    return word[0].isdigit() and ":" not in word
+
+
+def _parse_duration_words(parts: list[str]) -> timedelta:
+    """Parse a window's duration from words such as `["1h", "30m"]`."""
+    text = "".join(parts)
+    for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
+        parse_duration(part.lower())
+    duration = parse_duration(text.lower())
+    if not timedelta(0) < duration <= _MAX_WINDOW_DURATION:
+        raise ValueError(f"it lasts {text}, expected more than 0s and 7 days at most")
+    return duration
+
+
+def _parse_zone_name(words: list[str]) -> str:
+    zone = " ".join(words) or "UTC"
+    if not _ZONE.fullmatch(zone):
+        raise ValueError(f"{zone!r} is not a time zone like Europe/Berlin")
+    return "UTC" if zone.upper() == "UTC" else zone

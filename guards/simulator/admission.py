@@ -13,7 +13,7 @@ from datetime import datetime
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
 
 ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"

@@ -9,8 +9,7 @@ from guards.kube.errors import KubeError
 from guards.kube.lease.lock import UnreadableLease
 from guards.parameters import SCOPES, Parameters
 from guards.runner.revocation import grants_permits, try_revoke
-from guards.shared.ending_steps import CONCLUDE_STEP
-from guards.shared.suspension import WAIT_STEP
+from guards.shared.argo.step_names import CONCLUDE_STEP, WAIT_STEP
 from guards.steps.conclude import run_conclude
 from guards.steps.ending import run_report
 from guards.steps.environment import Environment

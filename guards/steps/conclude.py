@@ -7,15 +7,15 @@ killed before it could.
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.hook_runs import read_hook_runs
+from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import pools_with_rounds
-from guards.kube.argo.workflow import wait_for_run_result
+from guards.kube.argo.run_result import wait_for_run_result
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.runner.revocation import revoke_all
-from guards.shared.hooks import CALL_PARAMETER, Phase, encode_hook_inputs, select_hook_names
+from guards.shared.argo.hooks import CALL_PARAMETER, Phase, encode_hook_inputs, select_hook_names
 from guards.shared.storage import storage_step_inputs
 from guards.steps.environment import Environment
 

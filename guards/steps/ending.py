@@ -19,8 +19,8 @@ from guards.core.undone import (
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo import timelines
-from guards.kube.argo.workflow import wait_for_run_result
+from guards.kube.argo import history
+from guards.kube.argo.run_result import wait_for_run_result
 from guards.kube.capi.events import emit_end_event
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
@@ -33,8 +33,8 @@ from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_ending, record_failure_notified
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release_lease
-from guards.shared.cli_hints import cli_hint
-from guards.shared.remedies import inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import inspection_remedy, new_run_remedy, safe_remedy
 from guards.steps.environment import Environment
 
 
@@ -149,6 +149,6 @@ def _copy_earlier_logs(environment: Environment, parameters: Parameters) -> None
     """
     try:
         workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-        environment.journal.replace_timeline(timelines.format_attempt_logs(workflow, parameters.workflow_uid))
+        environment.journal.replace_timeline(history.format_attempt_logs(workflow, parameters.workflow_uid))
     except KubeError as error:
         environment.journal.log_line(environment.clock.now(), f"cannot read the steps' timelines: {error}")

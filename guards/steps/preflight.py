@@ -36,9 +36,9 @@ from guards.parameters import Parameters, Scope
 from guards.runner.gatekeeper import gate_inactive_reason
 from guards.runner.poller import Poller
 from guards.runner.requests import admit_run, with_start_advice
-from guards.shared.hooks import CALL_PARAMETER
+from guards.shared.argo.hooks import CALL_PARAMETER
+from guards.shared.argo.step_names import ENFORCED_OUTPUT
 from guards.shared.naming import triggered_workflow_name
-from guards.shared.semaphore import ENFORCED_OUTPUT
 from guards.steps.environment import Environment
 from guards.steps.startup import (
     first_poll,

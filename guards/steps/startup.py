@@ -23,11 +23,11 @@ from guards.kube.api.permissions import (
     used_kinds,
 )
 from guards.kube.argo import suspensions
-from guards.kube.argo.approvals import read_given_approvals
 from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.step_results import was_retried
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound
@@ -41,8 +41,8 @@ from guards.runner.notifier import Notifier
 from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.session import LeaseSession
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.preconditions import parse_probes
-from guards.shared.remedies import safe_remedy
 from guards.steps.environment import Environment
 
 UNLISTED_CLUSTER_MESSAGE = (

@@ -7,7 +7,7 @@ from guards.exits import Exit
 from guards.parameters import Parameters, Scope
 from guards.runner.revocation import grants_permits
 from guards.runner.standby import WaitLoop, WaitSession, fetch_workflow_and_track_approval, waiting_scope
-from guards.shared.suspension import WAIT_STEP
+from guards.shared.argo.step_names import WAIT_STEP
 from guards.steps.environment import Environment
 from guards.steps.startup import (
     first_poll,

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.naming import KEY_PREFIX
-from guards.shared.remedies import Remedy, Risk
 from guards.shared.storage import StorageEntry
 
 

@@ -7,7 +7,7 @@ The providers, remediation or a MachineHealthCheck can make that untrue. The rul
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.profile import load_storage_profile
 

@@ -9,8 +9,8 @@ from datetime import datetime
 from importlib import import_module
 
 from guards.kube.api.client import Client
-from guards.shared.remedies import Remedy
-from guards.shared.rules import RuleId
+from guards.shared.messages.remedies import Remedy
+from guards.shared.messages.rules import RuleId
 from guards.shared.storage import StorageEntry
 
 

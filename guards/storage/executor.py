@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from guards.kube.errors import Forbidden, KubeError
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from guards.storage.receipt import Receipt
 from guards.storage.steps import (
     MAX_EVIDENCE_AGE_SECONDS,

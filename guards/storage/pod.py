@@ -29,12 +29,12 @@ from guards.kube.errors import KubeError, NotConfigured
 from guards.kube.lease.holder import HolderIdentity
 from guards.kube.ports import ManagementCluster
 from guards.output.journal import OUTPUTS_FOLDER, TERMINATION_LOG
+from guards.shared.argo.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.check_specs import SECRETS_FOLDER
-from guards.shared.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
-from guards.shared.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
-from guards.shared.remedies import in_workload_cluster
+from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
+from guards.shared.messages.remedies import in_workload_cluster
+from guards.shared.messages.text import printable
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR, StorageEntry, parse_storage
-from guards.shared.text import printable
 from guards.storage.step_runner import StepRunner, WorkloadClientFactory, run_storage_trial
 from guards.storage.steps import Refused
 

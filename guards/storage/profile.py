@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from importlib import import_module
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check
-from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import AccessRule
 

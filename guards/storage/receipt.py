@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from pydantic import TypeAdapter
 
-from guards.shared.hooks import MAX_HOOK_RESULT_BYTES, OTHER_RECORDS_INPUT
+from guards.shared.argo.hooks import MAX_HOOK_RESULT_BYTES, OTHER_RECORDS_INPUT
 from guards.shared.storage import StorageEntry
 from guards.storage.steps import Refused, StorageRecord
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.shared.hooks import GONE_AT_INPUT
+from guards.shared.argo.hooks import GONE_AT_INPUT
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.receipt import Receipt
 

@@ -17,7 +17,7 @@ from datetime import datetime
 
 from guards.kube.errors import KubeError
 from guards.kube.fields import creation_time, get_list, get_metadata_map, get_str, get_time, require_str
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.storage.capacity import find_capacity_shortage
 from guards.storage.executor import FINAL_RELEASE_SECONDS, StorageExecutor
 from guards.storage.profile import StorageProfile

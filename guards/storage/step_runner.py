@@ -21,11 +21,11 @@ from guards.checks.session import endpoint_from_kubeconfig, require_read_only
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import Forbidden, KubeError
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.trials import NODES_INPUT
+from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import talosconfig_key
 from guards.shared.storage import Disks, StorageEntry
-from guards.shared.trials import NODES_INPUT
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.executor import retry
 from guards.storage.profile import load_storage_profile, retry_timeout_seconds

@@ -15,8 +15,8 @@ from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.ports import Object
-from guards.shared import sentences
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.capacity import Capacity
 from guards.storage.volumes import NODE

@@ -1,14 +1,17 @@
 """Translate `talosctl` errors into messages that are safe to show. The originals can quote secrets from a patch.
 
-A known error is replaced by a fixed text, plus its line number or the path of an unknown key. In any other error, each
-word that might come from a value in the user's patches is masked.
+A known error is replaced by a fixed text, plus its line number or the path of an unknown key, such as `machine.instal`.
+In any other error, each word that might come from a value in the user's patches is masked. If a patch has the value
+`hunter2`, then `invalid value "hunter2" for port` becomes `invalid value * for port`.
 """
 
+import json
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
-from guards.talos.masking import masked_error
-from guards.talos.unknown_keys import first_unknown_key
+import yaml
+from yaml.constructor import SafeConstructor
 
 WRONG_TYPE = "a value has the wrong type"
 FAILED_TEST = "a JSON6902 test operation fails"
@@ -55,6 +58,31 @@ GENERIC_CAUSE = "a setting is invalid"
 """The message for an error that matches none of the known causes."""
 _LINE_NUMBER = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 
+_DOCUMENT_TYPE = re.compile(r"error decoding document (?P<apiVersion>\w+)/(?P<kind>\w+)/")
+"""Pattern that extracts a document's apiVersion and kind from a talosctl unknown-key error.
+
+Both are safe to show, because talosctl checks keys only in documents of a kind that it knows.
+"""
+_MAX_KEY_DEPTH = 12
+"""How deep to search for an unknown key. Each key on the path costs one call of talosctl."""
+
+_SAFE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
+"""Pattern of the key names that are safe to show in an error message.
+
+Other keys are masked: they may be user-defined, or contain a value that a missing space has joined to its key.
+"""
+_QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
+"""Text in double quotes, backticks or single quotes. The closing quote may have been cut off."""
+_PLAIN_TOKEN = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
+"""A word or a field path that consists of letters, with the punctuation around it."""
+_WORD = re.compile(r"[a-z]+")
+_IGNORED_LINE = re.compile(r"^\s*$|^WARNING: | occurred:$")
+"""The lines of talosctl's output that state no error: blank lines, warnings and headings."""
+_MAX_SHOWN_WORDS = 30
+_MAX_ERROR_CHARS = 2000
+_SHORT_WORD_CHARS = 3
+"""Words up to this length are masked only on an exact match, because they occur inside many longer words."""
+
 
 def describe_rejection(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
     """Return why talosctl rejected a configuration, without quoting any value from its error `message`.
@@ -64,14 +92,14 @@ def describe_rejection(message: str, knows_all_keys: Callable[[str], bool], patc
     """
     if unknown := _UNKNOWN_KEYS.match(message):
         heading, excerpt = unknown.groups()
-        key_path = first_unknown_key(heading, excerpt, knows_all_keys)
+        key_path = _first_unknown_key(heading, excerpt, knows_all_keys)
         return f"unknown key {key_path}".rstrip()
 
     explanation = _find_known_cause(message)
     if explanation is None:
         explanation = GENERIC_CAUSE
         if patches:
-            explanation += masked_error(message, patches)
+            explanation += _masked_error(message, patches)
     if line := _LINE_NUMBER.search(message):
         explanation += f" in line {line[1]}"
     return explanation
@@ -82,3 +110,127 @@ def _find_known_cause(message: str) -> str | None:
         if re.search(pattern, message):
             return cause
     return None
+
+
+def _first_unknown_key(heading: str, excerpt: str, knows_all_keys: Callable[[str], bool]) -> str:
+    """Return the dotted path of the first unknown key in the YAML excerpt of a talosctl error, or "" if none is found.
+
+    The excerpt also shows the keys nested under the unknown one. So the paths `a`, `a.b`, `a.b.c` are tried in turn,
+    until `knows_all_keys` reports that talosctl does not recognize one.
+    """
+    try:
+        node = yaml.compose(excerpt, yaml.SafeLoader)
+    except (yaml.YAMLError, RecursionError):
+        return ""
+
+    type_match = _DOCUMENT_TYPE.match(heading)
+    type_fields = type_match.groupdict() if type_match else {}
+    kind_suffix = f" in {type_match['kind']}" if type_match else ""
+
+    path: list[str | None] = []  # None stands for an item of a list
+    while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _MAX_KEY_DEPTH:
+        if isinstance(node, yaml.SequenceNode):
+            non_empty_elements = (element for element in node.value if element.value)
+            node = next(non_empty_elements, node.value[0])
+            path.append(None)
+            continue
+
+        key, node = node.value[0]
+        path.append(str(key.value))
+        trial_document = type_fields | _document_with(path)
+        if not knows_all_keys(json.dumps(trial_document)):
+            # In `{password: a,b}`, the rest of the value becomes a key without a value.
+            if node.tag.endswith(":null"):
+                path[-1] = "*"
+            return _masked_path(path) + kind_suffix
+    return ""
+
+
+def _masked_path(path: list[str | None]) -> str:
+    keys = [key for key in path if key is not None]
+    return ".".join(key if _SAFE_KEY.fullmatch(key) else "*" for key in keys)
+
+
+def _document_with(path: list[str | None]) -> Any:
+    """Return the smallest document that has this path: `["a", None, "b"]` gives `{"a": [{"b": None}]}`."""
+    value: Any = None
+    for key in reversed(path):
+        value = [value] if key is None else {key: value}
+    return value
+
+
+def _masked_error(message: str, patches: Sequence[str]) -> str:
+    """Return talosctl's first error as a suffix like ` (invalid value * for port)`, or "" if nothing is safe to show.
+
+    A word becomes `*` if it is quoted, is not a plain word, or occurs in a value of a patch.
+    """
+    try:
+        secret_words = _SecretWords(patches)
+    except (yaml.YAMLError, RecursionError):
+        return ""  # the values are unknown, so no word is safe
+
+    output_tokens = []
+    for token in _split_first_error(message):
+        words = _WORD.findall(token.lower())
+        if _PLAIN_TOKEN.fullmatch(token) and not any(secret_words.includes(word) for word in words):
+            output_tokens.append(token)
+        elif not output_tokens or output_tokens[-1] != "*":  # masked neighbors share one `*`
+            output_tokens.append("*")
+
+    if output_tokens in ([], ["*"]):
+        return ""
+    return f" ({' '.join(output_tokens)})"
+
+
+def _split_first_error(message: str) -> list[str]:
+    """Return the first words of talosctl's first error, with each quoted text replaced by `*`."""
+    for line in message.splitlines():
+        if _IGNORED_LINE.search(line):
+            continue
+        without_quotes = _QUOTED.sub("*", line[:_MAX_ERROR_CHARS])
+        without_bullet = without_quotes.strip("\t* ")
+        return without_bullet.split()[:_MAX_SHOWN_WORDS]
+    return []
+
+
+class _SecretWords:
+    """The words that may come from a value in one of the patches."""
+
+    def __init__(self, patches: Sequence[str]) -> None:
+        texts: list[str] = []
+        for patch in patches:
+            for document in yaml.compose_all(patch, yaml.SafeLoader):
+                texts += _secret_texts(document, visited_ids=set())
+        self._text = " ".join(texts).lower()
+        self._words = set(_WORD.findall(self._text))
+        self._long_words = [word for word in self._words if len(word) > _SHORT_WORD_CHARS]
+
+    def includes(self, word: str) -> bool:
+        """Return whether a lowercase word of the error may reveal part of a value."""
+        if len(word) <= _SHORT_WORD_CHARS:
+            return word in self._words
+        # talosctl may cut a value short, or join it to a word of its own.
+        return word in self._text or any(long_word in word for long_word in self._long_words)
+
+
+def _secret_texts(node: yaml.Node, visited_ids: set[int]) -> Iterator[str]:
+    """Yield the texts in a patch that may be secret: all values, and keys that a typo may have split off a value."""
+    if isinstance(node, yaml.ScalarNode):
+        yield node.value
+        if node.tag.endswith(":binary"):  # the decoded form of a base64 value is secret too
+            yield SafeConstructor().construct_yaml_binary(node).decode(errors="replace")
+        return
+
+    if id(node) in visited_ids:  # a YAML alias is the same node object again, and can form a cycle
+        return
+    visited_ids.add(id(node))
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            is_field_name = isinstance(key.value, str) and _SAFE_KEY.fullmatch(key.value)
+            # A key without a value can be the rest of a secret: `{password: abc,def}` has the key `def`.
+            if value.tag.endswith(":null") or not is_field_name:
+                yield from _secret_texts(key, visited_ids)
+            yield from _secret_texts(value, visited_ids)
+    else:
+        for element in node.value:
+            yield from _secret_texts(element, visited_ids)

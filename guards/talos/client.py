@@ -1,4 +1,4 @@
-"""The Talos API client for one cluster's real machines, which implements `guards.talos.ports.TalosMachines`.
+"""The Talos API clients for one cluster's real machines and hosts, which implement `guards.talos.ports`.
 
 Each machine is queried at its own address without forwarding, so a response always describes the machine that sent it.
 If a query times out, the machine counts as unresponsive. A reboot request is sent exactly once. asyncio is confined to
@@ -7,23 +7,28 @@ this package.
 A reboot takes three calls. `ask` returns each machine's status. `connect` takes one of those answers and opens a
 channel, but only if the same machine still has that address and has not booted since. `OpenChannel.reboot` then sends
 the request over that verified connection.
+
+A host is *freed* when its Machine is deleted. Without a BMC, nothing restarts it, so it keeps running its old Talos
+installation and cannot be provisioned again. `HostClient` finds out what runs at a host's addresses, and opens a
+connection for a reboot only if the same installation and boot still answer there.
 """
 
 import asyncio
 import threading
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
+from ssl import SSLContext
 from typing import Any, TypeVar
 
-from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget
+from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget, is_ip
 from guards.parameters import RebootMode
+from guards.shared.values import TalosInstallation
 from guards.talos.connection import Connection, TalosTimeouts, with_timeout
-from guards.talos.methods import REBOOT
 from guards.talos.no_answer import classify_failure, is_explicit_rejection
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, OutcomeUnknown, RequestRejected
-from guards.talos.questions import query_hostname_and_boot_time
+from guards.talos.questions import REBOOT, query_hostname_and_boot_time, query_installation
 from guards.talos.rounds import query_all_machines
 from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import TalosLogin, load_talosconfig
@@ -44,6 +49,12 @@ FIRST_VERSION_WITH_FORCE = (1, 12)
 """The first Talos version that supports the reboot mode FORCE.
 
 Older versions treat it as a default reboot, which uses kexec.
+"""
+
+IDENTIFY_TIMEOUT_SECONDS = 4.0
+"""The seconds in which all hosts must answer.
+
+The hosts are queried during a poll, and a run grants a permit only if its poll is recent. So this must be short.
 """
 
 
@@ -83,7 +94,7 @@ class TalosClient:
             unanswered = {target.uid: not_asked for target in targets}
             return TalosAnswers(begun_at, unanswered, dict.fromkeys(control_plane_uids, not_asked))
 
-        responses = run_coroutine(query_all_machines(targets, login.ssl_context, self._port, self._limits))
+        responses = _run_coroutine(query_all_machines(targets, login.ssl_context, self._port, self._limits))
         machines = {uid: response.machine for uid, response in responses.items()}
         etcd = {uid: responses[uid].etcd for uid in control_plane_uids}
         return TalosAnswers(begun_at, machines, etcd)
@@ -191,7 +202,7 @@ def _describe_identity_mismatch(machine: TalosAnswer, hostname: str, boot_time: 
     )
 
 
-def run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine in a new event loop, and return its result."""
     with _runner() as runner:
         return runner.run(coroutine)
@@ -206,3 +217,52 @@ def _runner() -> asyncio.Runner:
 
 def _ignore_error(_loop: asyncio.AbstractEventLoop, _context: dict[str, Any]) -> None:
     pass
+
+
+class HostClient(TalosClient):
+    """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
+
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
+        """Return, for each host, the installation or the failure at each of its IP addresses."""
+        try:
+            login = self._login()
+        except (NoCredential, BadCredential) as error:
+            return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
+        return _run_coroutine(self._identify_all(addresses, login.ssl_context))
+
+    def connect_to(self, expected: TalosInstallation) -> OpenChannel:
+        """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
+
+        async def require_same_boot(connection: Connection) -> None:
+            answer = await query_installation(connection)
+            is_same_host = answer.host_uuid == expected.host_uuid
+            is_same_installation = is_same_host and answer.node_identity == expected.node_identity
+            if not is_same_installation or not answer.is_same_boot(expected.boot_time):
+                raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
+
+        return self._channel(expected.address, expected.talos_version, require_same_boot)
+
+    async def _identify_all(
+        self, addresses: Mapping[str, Sequence[str]], ssl_context: SSLContext
+    ) -> dict[str, list[TalosInstallation | FailedQuery]]:
+        tasks = {}
+        for host, candidates in addresses.items():
+            distinct_addresses = dict.fromkeys(candidates)
+            ips = filter(is_ip, distinct_addresses)
+            tasks[host] = [asyncio.create_task(self._identify(address, ssl_context)) for address in ips]
+
+        answers = {}
+        for host, host_tasks in tasks.items():
+            answers[host] = [await task for task in host_tasks]
+        return answers
+
+    async def _identify(self, address: str, ssl_context: SSLContext) -> TalosInstallation | FailedQuery:
+        async def ask(connection: Connection) -> TalosInstallation:
+            await connection.open()
+            return await query_installation(connection)
+
+        async with Connection(address, self._port, ssl_context, self._limits) as connection:
+            try:
+                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
+            except Exception as error:
+                return classify_failure(error, connection)

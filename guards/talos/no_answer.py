@@ -2,6 +2,10 @@
 
 The category decides what remediation may do. UNREACHABLE suggests a dead machine, and can lead to its deletion. A
 rejected certificate or an error in this pod is no sign of that, so each has a different category.
+
+A certificate with an unknown CA means that the machine is in maintenance mode, or is not in this cluster. To see the
+certificate, `inspect_certificate` makes a second TLS handshake without verification. That sends neither a request nor
+the client certificate, and its result is used for nothing else.
 """
 
 import errno
@@ -12,9 +16,10 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
+from guards.talos.certificate import parse_der
 from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, RequestNotSent
-from guards.talos.methods import InvalidResponse
+from guards.talos.questions import InvalidResponse
 
 _DENIED_STATUSES = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
 _REJECTED_STATUSES = _DENIED_STATUSES | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
@@ -53,6 +58,11 @@ _EXPECTED = {
     NoAnswerReason.NOT_ASKED: "a machine that can be queried",
 }
 
+MAINTENANCE_COMMON_NAME = "maintenance-service.talos.dev"
+"""Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""
+TALOS_ORGANIZATION = "talos"
+"""The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
+
 
 def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
     """Convert the exception from a failed Talos API call into a `FailedQuery` result with a failure category.
@@ -60,10 +70,10 @@ def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
     category, detail = _classify(_underlying_error(error, connection.disconnect_error), connection.operation)
-    return build_failed_query(connection, category, detail)
+    return _build_failed_query(connection, category, detail)
 
 
-def build_failed_query(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
+def _build_failed_query(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
     """Build the result for a failed Talos API call.
 
     Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.
@@ -169,3 +179,66 @@ def _classify_status(status: Status) -> NoAnswerReason:
     if status in _DENIED_STATUSES:
         return NoAnswerReason.DENIED
     return NoAnswerReason.UNREACHABLE if status in _UNAVAILABLE_STATUSES else NoAnswerReason.BROKEN
+
+
+async def inspect_certificate(connection: Connection, failure: FailedQuery) -> FailedQuery:
+    """Repeat the TLS handshake without verification, and return a more exact failure.
+
+    `failure` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
+    """
+    async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
+        wants_client_cert = await _open_without_client_certificate(probe)
+        diagnosis = _classify_unknown_authority(probe.server_certificate, wants_client_cert)
+
+    if diagnosis is None:
+        return failure
+    category, detail = diagnosis
+    return _build_failed_query(connection, category, detail)
+
+
+async def _open_without_client_certificate(probe: Connection) -> bool | None:
+    """Return whether the server demands a client certificate. None if the connection fails for another reason."""
+    try:
+        await probe.open()
+    except Exception as error:
+        if requires_client_certificate(error):
+            return True
+        return None
+    return False
+
+
+def _unverified_context() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.set_alpn_protocols(["h2"])
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def _classify_unknown_authority(
+    certificate: bytes | None, wants_client_cert: bool | None
+) -> tuple[NoAnswerReason, str] | None:
+    """Return whether the server is in maintenance mode or outside this cluster, and why. None if that is unclear.
+
+    `wants_client_cert` is whether the server requested a client certificate, or None if that is unknown.
+    """
+    if certificate is None:
+        return None
+    try:
+        parsed = parse_der(certificate)
+    except ValueError:
+        return None
+
+    issued_by_talos = ("O", TALOS_ORGANIZATION) in parsed.issuer
+    has_maintenance_name = ("CN", MAINTENANCE_COMMON_NAME) in parsed.subject
+    is_open_talos_api = issued_by_talos and wants_client_cert is False
+    if has_maintenance_name or is_open_talos_api:
+        return NoAnswerReason.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
+    if issued_by_talos and wants_client_cert:
+        return NoAnswerReason.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"
+    if issued_by_talos:
+        return None
+
+    issuer = ",".join(f"{kind}={value}" for kind, value in parsed.issuer)
+    return NoAnswerReason.FOREIGN, f"another TLS server, its certificate was issued by {issuer!r}"

@@ -1,30 +1,28 @@
-"""The Talos API queries sent to one machine, and the parsing of its responses.
+"""The Talos API queries sent to one machine, from talos.proto and cosi.proto, and the parsing of its responses.
 
 Parsing is lenient: it fails only if a value is missing or impossible.
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import timedelta
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 from google.protobuf.empty_pb2 import Empty
+from google.protobuf.message import Message
+from grpclib.const import Cardinality
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, TalosAnswer
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.values import TalosInstallation
-from guards.talos.connection import Connection
+from guards.talos import cosi_pb2 as cosi
+from guards.talos import talos_pb2 as talos
+from guards.talos.connection import Connection, with_timeout
 from guards.talos.cosi_pb2 import GetRequest, IdentitySpec, MachineStatusSpec, SystemInformationSpec
-from guards.talos.methods import (
-    ETCD_ALARM_LIST,
-    ETCD_MEMBER_LIST,
-    ETCD_STATUS,
-    GET_RESOURCE,
-    HOSTNAME,
-    SYSTEM_STAT,
-    VERSION,
-    InvalidResponse,
-)
 from guards.talos.talos_pb2 import CPUStat, EtcdMember, EtcdMemberAlarm, EtcdMemberListRequest
+
+RequestT = TypeVar("RequestT", bound=Message)
+ReplyT = TypeVar("ReplyT", bound=Message)
 
 T = TypeVar("T")
 
@@ -45,6 +43,46 @@ SYSTEM_INFORMATION = GetRequest(
     namespace="hardware", type="SystemInformations.hardware.talos.dev", id="systeminformation"
 )
 IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", id="local")
+
+
+class InvalidResponse(Exception):
+    """A response that can be parsed but violates the API contract. The message shows what was received."""
+
+
+@dataclass(frozen=True, slots=True)
+class GrpcMethod(Generic[RequestT, ReplyT]):
+    """A unary gRPC call, sent once with a timeout.
+
+    Raises `InvalidResponse`, TimeoutError, or socket, TLS and grpclib errors.
+    """
+
+    path: str
+    request_type: type[RequestT]
+    reply_type: type[ReplyT]
+
+    async def __call__(self, connection: Connection, request: RequestT) -> ReplyT:
+        connection.operation = self.path.rpartition("/")[2]
+        return await with_timeout(connection.limits.call_seconds, self._answer(connection, request))
+
+    async def _answer(self, connection: Connection, request: RequestT) -> ReplyT:
+        async with connection.request(self.path, Cardinality.UNARY_UNARY, self.request_type, self.reply_type) as stream:
+            await stream.send_message(request)  # a unary call has one message, so this ends the request
+            reply = await stream.recv_message()
+        if reply is None:
+            raise InvalidResponse("OK without a message")
+        return reply
+
+
+VERSION = GrpcMethod("/machine.MachineService/Version", Empty, talos.VersionResponse)
+HOSTNAME = GrpcMethod("/machine.MachineService/Hostname", Empty, talos.HostnameResponse)
+_SYSTEM_STAT = GrpcMethod("/machine.MachineService/SystemStat", Empty, talos.SystemStatResponse)
+REBOOT = GrpcMethod("/machine.MachineService/Reboot", talos.RebootRequest, talos.RebootResponse)
+_ETCD_STATUS = GrpcMethod("/machine.MachineService/EtcdStatus", Empty, talos.EtcdStatusResponse)
+_ETCD_ALARM_LIST = GrpcMethod("/machine.MachineService/EtcdAlarmList", Empty, talos.EtcdAlarmListResponse)
+_ETCD_MEMBER_LIST = GrpcMethod(
+    "/machine.MachineService/EtcdMemberList", talos.EtcdMemberListRequest, talos.EtcdMemberListResponse
+)
+_GET_RESOURCE = GrpcMethod("/cosi.resource.State/Get", cosi.GetRequest, cosi.GetResponse)
 
 
 async def query_machine(connection: Connection) -> TalosAnswer:
@@ -99,15 +137,15 @@ async def query_etcd(connection: Connection) -> EtcdView:
 
     Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
     """
-    status_reply = await ETCD_STATUS(connection, Empty())
+    status_reply = await _ETCD_STATUS(connection, Empty())
     status = _only_message(status_reply.messages).member_status
     _require_value("member id", status.member_id)
 
-    alarm_reply = await ETCD_ALARM_LIST(connection, Empty())
+    alarm_reply = await _ETCD_ALARM_LIST(connection, Empty())
     alarms = _only_message(alarm_reply.messages).member_alarms
 
     # Without query_local, Talos asks whichever member responds first, so all members would seem to agree.
-    member_reply = await ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))
+    member_reply = await _ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))
     members = _only_message(member_reply.messages).members
 
     return EtcdView(
@@ -134,7 +172,7 @@ async def _query_version(connection: Connection) -> str:
 
 async def _get_resource_spec(connection: Connection, request: GetRequest) -> bytes:
     """Get a Talos resource, and return its spec as a serialized protobuf message."""
-    resource = (await GET_RESOURCE(connection, request)).resource
+    resource = (await _GET_RESOURCE(connection, request)).resource
     if resource.metadata.type != request.type or not resource.HasField("spec"):
         raise InvalidResponse(f"resource of type {printable(resource.metadata.type, _MAX_TYPE_CHARS)!r}")
     return resource.spec.proto_spec
@@ -146,7 +184,7 @@ async def _query_boot_time_and_uptime(connection: Connection) -> tuple[int, time
     The uptime is the sum of all CPU time counters, divided by the number of CPUs. These counters cover every second
     since boot and do not depend on the clock, so setting the clock does not change the uptime.
     """
-    reply = await SYSTEM_STAT(connection, Empty())
+    reply = await _SYSTEM_STAT(connection, Empty())
     stat = _only_message(reply.messages)
     if stat.boot_time >= MAX_BOOT_TIMESTAMP:
         raise InvalidResponse(f"boot time {stat.boot_time}")

@@ -10,9 +10,8 @@ from ssl import SSLContext
 from typing import Any, NamedTuple, TypeVar
 
 from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget, is_ip, is_same_host
-from guards.talos.authority import inspect_certificate
 from guards.talos.connection import Connection, TalosTimeouts, with_timeout
-from guards.talos.no_answer import classify_failure
+from guards.talos.no_answer import classify_failure, inspect_certificate
 from guards.talos.questions import query_etcd, query_machine
 
 T = TypeVar("T")

@@ -16,7 +16,7 @@ from pathlib import Path
 import yaml
 
 from guards.core.evidence import Credential
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.talos.certificate import attribute_values, parse_pem
 from guards.talos.ports import BadCredential, NoCredential
 

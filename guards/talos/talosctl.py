@@ -7,6 +7,8 @@ This generates the base configuration (`talosctl gen config`), applies the patch
 the result (`validate`). There are three outcomes: None if it is valid, a `PatchRejection` if it is not, and the
 exception `TalosctlUnavailable` if talosctl gives no verdict. A rejection's message can quote secrets, so show it only
 through `causes.describe_rejection`.
+
+In a step's pod, a sidecar that runs the official image copies talosctl to a shared volume.
 """
 
 import os
@@ -14,13 +16,15 @@ import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"
 """Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
@@ -34,6 +38,14 @@ _MISSING_DISK_ERROR = re.compile(
 _ERROR_COUNT_HEADING = re.compile(r"\d+ errors? occurred:$")
 _WARNING_LINE = re.compile(r"^WARNING: .*\n?", re.MULTILINE)
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
+
+DELIVERY_TIMEOUT_SECONDS = 30.0
+"""Seconds to wait for the sidecar to pull its image and copy talosctl.
+
+After a timeout, the step looks for talosctl again the next time that it evaluates the preconditions.
+"""
+
+_POLL_INTERVAL_SECONDS = 0.5
 
 
 class TalosctlUnavailable(Exception):
@@ -252,3 +264,35 @@ def talosctl_session(program: Path | None = None) -> Iterator[Talosctl]:
     program = program or find_talosctl()
     with tempfile.TemporaryDirectory(prefix="capi-rollout-") as folder:
         yield Talosctl(str(program), Path(folder))
+
+
+def make_talosctl_waiter(
+    program: Path, stop: threading.Event, timeout: float = DELIVERY_TIMEOUT_SECONDS
+) -> Callable[[], Path]:
+    """Return a function that waits until the sidecar has copied talosctl to `program`.
+
+    That function raises `TalosctlUnavailable` after `timeout` seconds.
+    """
+    deadline = time.monotonic() + timeout
+
+    def wait() -> Path:
+        while not _is_executable(program):
+            if time.monotonic() >= deadline or stop.wait(_POLL_INTERVAL_SECONDS):
+                raise TalosctlUnavailable(
+                    "the container talosctl has not delivered its program; see `kubectl describe pod` of this step, "
+                    "and set preconditions.talosctl to an image that the nodes can pull"
+                )
+        return program
+
+    return wait
+
+
+def _is_executable(program: Path) -> bool:
+    """Return whether the copied talosctl can be executed.
+
+    Linux does not execute a file while it is open for writing, so an unfinished copy is never used.
+    """
+    with suppress(OSError, TalosctlUnavailable), talosctl_session(program) as talosctl:
+        program.chmod(0o755)
+        return bool(talosctl.version)
+    return False

@@ -4,8 +4,8 @@ import shlex
 from collections.abc import Sequence
 
 from guards.core.workloads import Regression, Workload
-from guards.shared.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
-from guards.shared.text import printable
+from guards.shared.messages.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
+from guards.shared.messages.text import printable
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
 from guards.workloads.needs import NodeCapabilities, label_key

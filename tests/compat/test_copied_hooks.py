@@ -14,7 +14,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import by_name, written
 
 pytestmark = pytest.mark.thorough

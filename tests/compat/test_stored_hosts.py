@@ -5,10 +5,9 @@ import json
 import pytest
 
 from guards.flags import read_parameters
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import matches_stored_status, parse_gate
-from guards.shared.volumes import parse_volumes
+from guards.shared.storage import parse_volumes
 from tests.compat.test_stored_retries import ENFORCED, leaves
 from tests.compat.test_stored_state import at, ledger, stored, values
 

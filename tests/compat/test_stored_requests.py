@@ -6,8 +6,12 @@ import pytest
 
 from guards.core.request_record import stop_of
 from guards.flags import read_parameters
-from guards.kube.lease.encoding import encode_lease_state, request_annotation
-from guards.kube.lease.parsing import parse_lease_state, parse_request_record
+from guards.kube.lease.annotations import (
+    encode_lease_state,
+    parse_lease_state,
+    parse_request_record,
+    request_annotation,
+)
 from guards.kube.permits import matches_stored_status, parse_gate
 from tests.compat import test_stored_hosts
 from tests.compat.test_stored_retries import leaves

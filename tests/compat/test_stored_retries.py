@@ -6,8 +6,7 @@ import pytest
 
 from guards.core.history import Ended
 from guards.kube.argo.history import read_history
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import matches_stored_status, parse_gate
 from tests.compat.test_stored_state import DEPARTURE, WITH_RECORDS, WITH_RETRIES, at, stored, values
 from tests.support.status.ended import report

@@ -17,8 +17,8 @@ from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
 from guards.core.run_state import RunState
 from guards.kube.argo.history import read_history
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import HolderIdentity
-from guards.kube.lease.parsing import parse_lease_state
 from guards.kube.permits import matches_stored_status, parse_gate, permit_entry
 from guards.shared.canary import canary_settings_for
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode_checks

@@ -1,6 +1,6 @@
 """A simulated cluster on which a test can also run `explain`."""
 
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.rollouts.harness import Run
 from tests.support.rollouts.lab import Lab

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Set
 from dataclasses import fields, is_dataclass
 from pathlib import Path
 
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 
 FOLDER = Path(__file__).parents[1] / "guards/golden"
 LABELS = {

@@ -7,8 +7,8 @@ for hooks and preconditions.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.check_specs import ObjectCheck
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.workload_access import (
     DISRUPTION_BUDGET_ACCESS,
     EXTERNAL_CEPH_ACCESS,

@@ -20,8 +20,8 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
+from guards.shared.messages.remedies import Remedy
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import Remedy
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
 from guards.storage.copies import copies_of
 from guards.storage.profile import load_storage_profile

@@ -24,8 +24,8 @@ from guards.kube.errors import Forbidden, KubeError, NotConfigured, NotFound
 from guards.kube.fields import get_annotation, get_int, get_str
 from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret_name
+from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.resources import MACHINES
 from guards.storage.volumes import NODE
 from workflows.terminal.problem import CommandError
 

@@ -12,8 +12,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import CONTROL_PLANE_GROUP
 from guards.kube.errors import KubeError, NotServed
-from guards.shared.naming import INSTANCE_LABEL
-from guards.shared.resources import (
+from guards.shared.messages.cli_hints import (
     CLUSTERS,
     CRON_WORKFLOWS,
     EVENT_BUSES,
@@ -24,6 +23,7 @@ from guards.shared.resources import (
     WORKFLOW_TEMPLATES,
     WORKFLOWS,
 )
+from guards.shared.naming import INSTANCE_LABEL
 from workflows import template
 from workflows.doctor.checks import (
     argo,

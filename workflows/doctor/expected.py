@@ -24,7 +24,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from guards.storage.volumes import NODE
 from workflows.doctor.controllers import CONTROLLER_IMAGE, config_map_of

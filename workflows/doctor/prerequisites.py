@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, DoctorCheck, run_checks
 from workflows.doctor.checks import trigger
 from workflows.doctor.facts import DoctorFacts

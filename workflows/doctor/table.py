@@ -5,7 +5,7 @@ from textwrap import wrap
 from typing import Any
 
 from guards.core.wording import join_truncated
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.doctor.catalogue import CHECKS, DoctorCheck
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.terminal import program

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from guards.kube.fields import get_dict, get_field, get_int, get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import KNOBS
-from guards.shared.stages import ROUNDS_TEMPLATE
+from guards.shared.argo.stages import ROUNDS_TEMPLATE
 from workflows.doctor.rows import Severity
 
 HARMLESS_TEMPLATE_DEFAULTS = {

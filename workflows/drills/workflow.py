@@ -12,15 +12,13 @@ from guards.drill.verdict import STUCK_POD_GRACE
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
-from guards.kube.argo.event_output import get_output
-from guards.kube.argo.nodes import FAILED_PHASES, list_argo_nodes, node_position
+from guards.kube.argo.nodes import FAILED_PHASES, get_output, list_argo_nodes, node_position
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
+from guards.shared.argo.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
 from guards.shared.durations import format_duration
-from guards.shared.naming import DRILL_TEMPLATE, instance_labels
-from guards.shared.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
-from guards.shared.workflow_metadata import drill_metadata
+from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
 from workflows.submission.backend import ArgoBackend
 from workflows.submission.workflow import build_submission, submit
 from workflows.terminal.problem import CommandError

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from guards.shared.text import short_repr
+from guards.shared.messages.text import short_repr
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import (
     existing_files,

@@ -19,7 +19,7 @@ import yaml
 from guards.core.wording import join_truncated
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.fields import get_list, get_str
-from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
+from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from textwrap import shorten
 
-from guards.shared.hooks import HOOK_INPUTS
+from guards.shared.argo.hooks import HOOK_INPUTS
 from workflows.manifests.hooks import step_image
 from workflows.manifests.hooks.imports import CUSTOM_IMAGE_ADVICE, ImportNeed, find_imports, parse_script
 from workflows.manifests.hooks.program import find_return_values

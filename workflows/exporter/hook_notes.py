@@ -12,7 +12,7 @@ import ast
 import re
 from collections.abc import Iterator
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 from guards.shared.naming import GUARDS_ACCOUNT
 from workflows.exporter.hook_code_notes import missing_module_warnings, missing_program_warnings, status_warnings
 from workflows.manifests.hooks.imports import UNDEFINED_NAME_ADVICE, find_undefined_names, parse_script

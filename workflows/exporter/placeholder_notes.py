@@ -6,7 +6,7 @@ The default config and the examples name images at example.org, which no pod can
 import re
 from collections.abc import Iterator
 
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from workflows.exporter.hand_written import Kustomizations
 from workflows.manifests import kustomize
 from workflows.manifests.hooks.pods import find_container_images

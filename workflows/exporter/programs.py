@@ -8,7 +8,7 @@ line of the WorkflowTemplate's file, and the CLI refuses to change an export wit
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
+from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX
 from workflows.exporter.changes import Change
 from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
 

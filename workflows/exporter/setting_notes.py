@@ -9,10 +9,9 @@ from collections.abc import Iterator
 
 from guards.core.wording import join_truncated
 from guards.parameters import Remediate
-from guards.shared.sentences import format_with_remedies
-from guards.shared.storage import StorageKind
-from guards.shared.text import did_you_mean
-from guards.shared.volumes import Data
+from guards.shared.messages.sentences import format_with_remedies
+from guards.shared.messages.text import did_you_mean
+from guards.shared.storage import Data, StorageKind
 from guards.storage.contradictions import SIDERO_ERASURE, Contradiction, RemovalCircumstances, find_contradictions
 from guards.storage.unguarded.drivers import CephLocations, identify_backend, system_name
 from guards.storage.volumes import VolumeSource

@@ -159,7 +159,7 @@ def approve(
     Exits with code 3 if no run waits for approval, if the Workflow was suspended in Argo (`argo suspend`), or if the
     cluster's spec has changed since the run asked.
     """
-    from guards.shared.text import printable
+    from guards.shared.messages.text import printable
     from workflows.gate import approval
     from workflows.live.insight import format_subject_and_cause
     from workflows.terminal.person import whoami

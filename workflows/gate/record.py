@@ -7,9 +7,8 @@ from datetime import datetime
 from guards.core.gate.transitions import revoke_permits
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
 from guards.kube.fields import get_dict, get_list
-from guards.kube.permits import permit_entry, with_status
+from guards.kube.permits import format_timestamp, permit_entry, with_status
 from guards.kube.ports import Object
-from guards.kube.replacements import format_timestamp
 
 MAX_HISTORY_ENTRIES = 20
 """The number of entries that `status.overrideHistory` keeps."""

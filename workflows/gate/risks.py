@@ -24,8 +24,8 @@ from guards.core.remediation.quorum import quorum_size
 from guards.core.verdict import Finding, Wait
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared import sentences
-from guards.shared.text import printable
+from guards.shared.messages import sentences
+from guards.shared.messages.text import printable
 from workflows.live.known_waits import predict_waits
 from workflows.live.last_failure import last_failure
 from workflows.live.next_run import predict_refusals

@@ -16,7 +16,7 @@ from guards.core.wording import join_truncated
 from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import with_status
 from guards.kube.ports import Object
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 
 
 class SkipNotApplicable(Exception):

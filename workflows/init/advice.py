@@ -9,8 +9,7 @@ from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.judge.successor import BLANK_POOL
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
-from guards.kube.capi.paths import deployment_strategy_path
-from guards.kube.capi.rows import parse_strategy
+from guards.kube.capi.rows import deployment_strategy_path, parse_strategy
 from guards.kube.capi.templates import CLONED_FROM_NAME
 from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_replicas, get_str
 from guards.kube.ports import Object

@@ -11,8 +11,8 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.served import request_first_served
-from guards.kube.capi.references import parse_reference
+from guards.kube.capi.control_planes.registry import request_first_served
+from guards.kube.capi.templates import parse_reference
 from guards.kube.errors import Malformed, NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object

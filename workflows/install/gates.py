@@ -16,7 +16,7 @@ from guards.kube.access import CLUSTER, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_list, get_str
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING

@@ -12,7 +12,7 @@ from guards.core.wording import format_count, join_truncated
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
-from guards.kube.api.service_account import IN_CLUSTER
+from guards.kube.api.connect import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import DoctorFacts
 from workflows.exporter.changes import Change

@@ -13,9 +13,8 @@ from guards.exits import Exit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, NotFound, NotServed
-from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import attention_lease_name, lease_name, permit_name
-from guards.shared.workflow_metadata import drill_metadata
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, CRON_WORKFLOW, POLICY
 from workflows.init import management
 from workflows.install import access, gates, objects, sync_period

@@ -19,8 +19,8 @@ from importlib.metadata import packages_distributions
 from pathlib import Path
 
 from guards.library.arguments import PhaseName, Unchecked
-from guards.shared.hooks import Phase
-from guards.shared.text import short_repr
+from guards.shared.argo.hooks import Phase
+from guards.shared.messages.text import short_repr
 from workflows.manifests.hooks import step_image
 from workflows.manifests.hooks.program import VALUES_ENV_VAR
 from workflows.manifests.hooks.templates import ENCODED_VALUES_INPUT, load_hook_template

@@ -6,7 +6,7 @@ from typing import Literal, TypeVar, cast
 from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
 from guards.library.arguments import RunParameters, Unchecked
-from guards.shared.text import did_you_mean, short_repr
+from guards.shared.messages.text import did_you_mean, short_repr
 from workflows import template
 from workflows.library.runs import resolve_target
 from workflows.manifests import backstop

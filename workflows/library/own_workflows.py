@@ -26,8 +26,8 @@ from pydantic.alias_generators import to_camel
 from guards.flags import find_cluster, read_parameters
 from guards.library.arguments import RunParameters
 from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.messages.text import short_repr
 from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
-from guards.shared.text import short_repr
 from workflows.library.runs import RunError, parameters_as_text, translate_errors
 from workflows.manifests.argo import steps, submit_step
 from workflows.site import Site

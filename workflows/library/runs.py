@@ -22,8 +22,8 @@ from guards.library.arguments import RunParameters
 from guards.library.results import Finding, to_public_findings
 from guards.parameters import format_parameters
 from guards.runner.follower import UnfinishedResult
-from guards.shared.cli_hints import reword_for_python_api
-from guards.shared.text import short_repr
+from guards.shared.messages.cli_hints import reword_for_python_api
+from guards.shared.messages.text import short_repr
 from workflows.connect.request import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site

@@ -16,7 +16,7 @@ from guards.kube.access import SECRET
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_dict
 from guards.kube.ports import ManagementCluster
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from workflows.live.checks import make_secret_reader
 

@@ -10,8 +10,8 @@ from guards.kube.argo.unstarted import EventLister
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_annotation, get_dict, get_list, get_str
 from guards.kube.ports import Object
-from guards.shared.log_tail import MAX_LOG_LINES, tail_hook_log
-from guards.shared.text import printable
+from guards.shared.messages.log_tail import MAX_LOG_LINES, tail_hook_log
+from guards.shared.messages.text import printable
 from guards.storage.volumes import POD
 from workflows.live.base_document import Document
 from workflows.live.run import Run

@@ -22,10 +22,10 @@ from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter,
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
-from guards.shared import sentences
-from guards.shared.cli_hints import cli_hint
-from guards.shared.remedies import Remedy, Risk, remedy_to_json, sort_by_risk
-from guards.shared.text import split_clauses
+from guards.shared.messages import sentences
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import Remedy, Risk, remedy_to_json, sort_by_risk
+from guards.shared.messages.text import split_clauses
 from workflows.live.base_document import Document
 
 

@@ -33,8 +33,8 @@ from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed
 from guards.kube.fields import get_str, get_time
+from guards.kube.lease.annotations import parse_lease_state, parse_request_record
 from guards.kube.lease.bodies import LEASE_DURATION
-from guards.kube.lease.parsing import parse_lease_state, parse_request_record
 from guards.kube.ports import ManagementCluster
 from guards.kube.rate_limit import INTERACTIVE_RATE, RateLimiter
 from guards.parameters import USER_PARAMETER_SPECS, Parameters

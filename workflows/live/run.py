@@ -19,24 +19,21 @@ from enum import StrEnum
 from guards.core.request_record import Origin
 from guards.core.verdict import Decision, Result
 from guards.kube.argo import suspensions
-from guards.kube.argo.approvals import read_given_approvals
-from guards.kube.argo.attempts import awaits_retry, has_failed_permanently
+from guards.kube.argo.backstop import read_origin
 from guards.kube.argo.history import count_replaced_machines, count_updated_machines
-from guards.kube.argo.hook_groups import PHASES_BY_TEMPLATE, first_failed_hook
-from guards.kube.argo.mutex import find_blocking_workflow
+from guards.kube.argo.hooks import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.nodes import STEP_NAMES, list_argo_nodes, nodes_by_id
-from guards.kube.argo.queue import in_queue_since
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
-from guards.kube.argo.step_results import StepResult, read_steps
-from guards.kube.argo.submissions import read_origin
+from guards.kube.argo.step_results import StepResult, awaits_retry, has_failed_permanently, read_steps
+from guards.kube.argo.suspensions import read_given_approvals
+from guards.kube.argo.synchronization import find_blocking_workflow, in_queue_since
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.runner.follower import REPORT_TEMPLATE, read_run_result
-from guards.shared.ending_steps import CONCLUDE_STEP
+from guards.shared.argo.step_names import CONCLUDE_STEP, QUEUE_TEMPLATE, QUEUE_TEMPLATES
+from guards.shared.messages.text import printable
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
-from guards.shared.semaphore import QUEUE_TEMPLATE, QUEUE_TEMPLATES
-from guards.shared.text import printable
 
 POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")
 """Pod waiting reasons that are normal for a second or two while a step starts."""

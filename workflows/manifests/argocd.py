@@ -7,8 +7,7 @@ from collections.abc import Iterable, Mapping
 
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE, Kind
 from guards.shared.durations import format_duration
-from guards.shared.window_parsing import parse_window
-from guards.shared.windows import DAYS, Window
+from guards.shared.windows import DAYS, Window, parse_window
 from workflows.manifests.metadata import Manifest
 
 MACHINE_DEPLOYMENT_HEALTH = """\

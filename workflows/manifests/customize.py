@@ -20,7 +20,7 @@ from typing import Any, cast
 
 import yaml
 
-from guards.shared.text import did_you_mean, printable, short_repr
+from guards.shared.messages.text import did_you_mean, printable, short_repr
 from workflows.manifests.argo import captions
 from workflows.manifests.argo.isolated import WorkflowTemplate
 from workflows.manifests.argo.key_order import copy_key_order

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.parameters import Scope
+from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.naming import (
     CERTIFICATE_NOTICE_PERIOD,
     WAIT_OVERDUE_AFTER,
@@ -24,7 +25,6 @@ from guards.shared.naming import (
     binding_name,
     lease_name,
 )
-from guards.shared.suspension import WAIT_STEP
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argo.metrics import (
     DURATION_METRIC,

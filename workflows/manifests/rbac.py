@@ -42,7 +42,7 @@ from guards.kube.rbac import (
     rbac_rules_for,
     select_read_only_rules,
 )
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.naming import (
     GUARDS_ACCOUNT,
     SUBMITTER_ACCOUNT,

@@ -11,9 +11,9 @@ which Argo's controller reads as a semaphore.
 import json
 
 from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
+from guards.shared.argo.step_names import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from guards.shared.naming import settings_configmap_name
 from guards.shared.parameter_specs import ParameterSpec
-from guards.shared.semaphore import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from workflows.manifests.metadata import PART_OF_LABELS, Manifest, build_manifest, build_metadata
 from workflows.manifests.settings_text import format_settings
 from workflows.manifests.sizes import KIB, json_size

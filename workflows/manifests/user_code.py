@@ -13,7 +13,7 @@ from typing import Any
 from hera.shared import global_config
 
 from guards.shared.files import read_limited
-from guards.shared.text import did_you_mean, printable
+from guards.shared.messages.text import did_you_mean, printable
 from workflows.manifests.user_code_error import UserCodeError
 
 _USER_CODE_LOCK = RLock()

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
+from guards.shared.messages.text import printable
 from guards.shared.naming import PAUSED_ANNOTATION
-from guards.shared.text import printable
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.console import handle_command_errors, print_message

@@ -15,7 +15,7 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS, Scope
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.reader import create_reader
 from workflows.terminal.console import (
     OutputFormat,

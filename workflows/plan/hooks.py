@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from workflows.live.insight import Insight, Level
 
 

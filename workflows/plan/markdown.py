@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.output.screen import LEVEL_MARKS
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from textwrap import wrap
 
 from guards.core.wording import format_count
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.output.screen import StyledLine, render_notice
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons

@@ -23,7 +23,7 @@ from guards.parameters import DEFAULT_REMEDIATIONS, Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
-from guards.shared.parameter_types import CanaryText, HooksText
+from guards.shared.parameter_specs import CanaryText, HooksText
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL

@@ -7,7 +7,7 @@ from io import StringIO
 from guards.core.history import Event
 from guards.core.verdict import Finding
 from guards.output.journal import LINE_LIMIT, Journal
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.rehearse.rehearsal import Line
 
 

@@ -15,9 +15,9 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.check_specs import encode_checks
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
-from guards.shared.text import did_you_mean
+from guards.shared.messages.text import did_you_mean
 from guards.simulator.rehearsals.catalogue import FAULTS
 from guards.simulator.rehearsals.fault import Fault, FaultContext, first_successor_name
 from guards.simulator.rehearsals.scenarios import SCENARIOS

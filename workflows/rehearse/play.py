@@ -10,7 +10,7 @@ from datetime import timedelta
 
 from guards.parameters import KNOBS, SCOPES, Parameters
 from guards.shared.check_specs import encode_checks
-from guards.shared.text import did_you_mean
+from guards.shared.messages.text import did_you_mean
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst

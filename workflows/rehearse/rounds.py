@@ -33,9 +33,8 @@ from guards.kube.lease.annotations import PROGRESS_KEY
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.runner.rounds import run_round
-from guards.shared.hooks import Phase, decode_hook_inputs
-from guards.shared.naming import lease_name
-from guards.shared.stages import (
+from guards.shared.argo.hooks import Phase, decode_hook_inputs
+from guards.shared.argo.stages import (
     MACHINE_TEMPLATE,
     NEXT_ROUND_TEMPLATE,
     NO_ROUND,
@@ -47,6 +46,7 @@ from guards.shared.stages import (
     STAGE_TEMPLATE,
     Stage,
 )
+from guards.shared.naming import lease_name
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import StoredObject
 from guards.subcommand_parameters import RoundParameters

@@ -16,16 +16,16 @@ from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
-from guards.kube.capi.drains import read_drain_timeout
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
+from guards.kube.capi.teardown import read_drain_timeout
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.fields import get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, Scope
+from guards.shared.messages.cli_hints import CLUSTERS
+from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
-from guards.shared.resources import CLUSTERS
-from guards.shared.text import did_you_mean
 from guards.simulator.state import SIMULATED_PROVIDERS
 from workflows.live.progress import PoolTimings, Source
 from workflows.rehearse import blueprint as snapshots

@@ -8,8 +8,8 @@ from datetime import timedelta
 
 from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, PrometheusCheck
-from guards.shared.hooks import Phase
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import SessionFactory, make_session_factory
 

@@ -25,15 +25,14 @@ from typing import Self
 
 from guards.core.verdict import Decision, Result, Wait
 from guards.exits import Exit
+from guards.kube.argo.run_result import add_after_rollout_failure
 from guards.kube.argo.suspensions import build_suspend_node
-from guards.kube.argo.workflow import add_after_rollout_failure
 from guards.kube.ports import Object
 from guards.parameters import SCOPES, Parameters
-from guards.shared import sentences
-from guards.shared.ending_steps import CONCLUDE_STEP
-from guards.shared.hooks import CALL_PARAMETER, Phase
-from guards.shared.suspension import (
+from guards.shared.argo.hooks import CALL_PARAMETER, Phase
+from guards.shared.argo.step_names import (
     APPROVAL_TEMPLATE,
+    CONCLUDE_STEP,
     CONTINUE_STEP,
     INDEFINITE,
     RELEASED_OUTPUT,
@@ -41,6 +40,7 @@ from guards.shared.suspension import (
     WAIT_STEP,
     WAITING_TEMPLATE,
 )
+from guards.shared.messages import sentences
 from guards.simulator.stored import StoredObject
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step

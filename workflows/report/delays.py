@@ -19,8 +19,8 @@ from typing import NamedTuple
 
 from guards.core.history import Event, FindingReported, MachineState, PermitChanged, ReplacementChanged
 from guards.core.verdict import Finding
-from guards.shared.rules import GATE_RULES, PRECONDITION_RULES
-from guards.shared.text import split_clauses
+from guards.shared.messages.rules import GATE_RULES, PRECONDITION_RULES
+from guards.shared.messages.text import split_clauses
 from workflows.report.record import Delay, Slot
 
 MIN_DELAY = timedelta(minutes=1)

@@ -4,7 +4,7 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Report, Slot

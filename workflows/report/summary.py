@@ -20,13 +20,13 @@ from typing import NamedTuple
 
 from guards.core.history import MachineState
 from guards.core.wording import format_count
-from guards.shared import remedy_wording, sentences
-from guards.shared.cli_hints import cli_hint
+from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Risk
-from guards.shared.rules import look_up_rule
-from guards.shared.text import printable, split_clauses
+from guards.shared.messages import sentences
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.rules import look_up_rule
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.hook_log import format_hook_log
 from workflows.live.output.screen import describe_initiator, format_rough_duration
 from workflows.report.record import Delay, Mark, Report, Slot
@@ -120,11 +120,11 @@ def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
 
     omits_risky_remedy = False
     remedies_by_cause = [cause.remedies for cause in report.causes]
-    for introduction, remedy in remedy_wording.with_connecting_words(remedies_by_cause):
+    for introduction, remedy in sentences.with_connecting_words(remedies_by_cause):
         if remedy.loss is not Risk.NOTHING and not everything:
             omits_risky_remedy = True
             continue
-        for index, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
+        for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
             if index == 0:
                 text = introduction + text
             yield Advice(printable(text, MAX_MESSAGE_CHARS), _printable_commands(commands))

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from guards.core.wording import format_count
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Mark, Report, Slot

@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Any
 
 from guards.parameters import Scope
-from guards.shared.hooks import Phase
-from guards.shared.text import short_repr
+from guards.shared.argo.hooks import Phase
+from guards.shared.messages.text import short_repr
 from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster, iter_pool_entries

@@ -7,8 +7,7 @@ with separators, or JSON.
 from guards.kube.capi.control_planes import registry
 from guards.parameters import AutomaticRuns
 from guards.shared.check_specs import encode_checks
-from guards.shared.storage import encode_storage
-from guards.shared.volumes import encode_volumes
+from guards.shared.storage import encode_storage, encode_volumes
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys

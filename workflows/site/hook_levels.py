@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.sections.forms import KeyPath, raise_validation_errors
@@ -124,7 +124,7 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     """Return the names of a pool's own hooks, by phase.
 
     Each list repeats the cluster's storage steps and `afterStorage` hooks. A run merges it into the cluster's list
-    (`guards.shared.hooks.select_hook_names`), and the repeated names show where the pool's hooks belong.
+    (`guards.shared.argo.hooks.select_hook_names`), and the repeated names show where the pool's hooks belong.
     """
     by_phase = {}
     for phase in Phase:

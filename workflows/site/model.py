@@ -19,9 +19,9 @@ from typing import Protocol
 
 from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.canary import parse_canary
-from guards.shared.hooks import Phase
-from guards.shared.text import short_repr
+from guards.shared.messages.text import short_repr
 from workflows.site.added_hooks import HookFiles, as_hook, fields_with_added_hooks
 from workflows.site.check_levels import collect_cluster_checks, require_valid_checks
 from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters

@@ -11,11 +11,10 @@ health check that fails until the data has all its copies.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX, Check, LinstorCheck
-from guards.shared.hooks import Phase
-from guards.shared.storage import StorageEntry, StorageKind
-from guards.shared.text import did_you_mean
-from guards.shared.volumes import VolumeDeclaration
+from guards.shared.messages.text import did_you_mean
+from guards.shared.storage import StorageEntry, StorageKind, VolumeDeclaration
 from guards.storage.profile import HOOK_MARGIN_SECONDS, load_storage_profile, retry_timeout_seconds
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster

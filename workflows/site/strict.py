@@ -7,9 +7,9 @@ the RolloutPermit's metadata, where the admission policies read them.
 
 from guards.flags import read_parameters
 from guards.parameters import Scope
+from guards.shared.admission import ScaleDownGatedPools
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.canary import parse_canary, pool_key
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
-from guards.shared.strict import ScaleDownGatedPools
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.model import Site
 from workflows.site.sections.clusters import Cluster

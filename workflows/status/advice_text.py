@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
 from typing import NamedTuple
 
-from guards.shared import remedy_wording, sentences
-from guards.shared.remedies import Purpose, Remedy, Risk
-from guards.shared.sentences import as_sentence
-from guards.shared.text import printable
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Purpose, Remedy, Risk
+from guards.shared.messages.sentences import as_sentence
+from guards.shared.messages.text import printable
 from workflows.live.hook_log import format_hook_log
 from workflows.live.situation import Situation
 from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, build_advice
@@ -68,7 +68,7 @@ def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
     """Return the remedies that finish a revert, each below a heading that says what it can lose."""
     lines = []
     for remedy in remedies:
-        heading = remedy_wording.revert_introduction(remedy).capitalize()
+        heading = sentences.revert_introduction(remedy).capitalize()
         lines += format_section(f"{heading}:", remedy_lines([remedy]))
     return lines
 
@@ -77,7 +77,7 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     """Yield a bullet for each remedy, with its further steps and its commands indented below."""
     for position, remedy in enumerate(remedies):
         prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
-        for step, (text, commands) in enumerate(remedy_wording.group_instructions(remedy)):
+        for step, (text, commands) in enumerate(sentences.group_instructions(remedy)):
             if step == 0:
                 yield from _instruction_lines("  - ", prefix + text, commands)
             else:

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from guards.core.rollout.rules.pause_commands import pause_remedy
 from guards.core.verdict import Result, collect_remedies
-from guards.shared import sentences
-from guards.shared.remedies import Purpose, Risk
-from guards.shared.text import printable, split_clauses
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Purpose, Risk
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.hook_log import HookLog, format_hook_log
 from workflows.status.advice_text import OTHERWISE_HEADING, format_section, remedy_lines, revert_lines
 

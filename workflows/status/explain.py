@@ -21,9 +21,9 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.wording import join_truncated
-from guards.shared.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
-from guards.shared.sentences import as_sentence
-from guards.shared.text import printable, split_clauses
+from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
+from guards.shared.messages.sentences import as_sentence
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies

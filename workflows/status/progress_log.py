@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from guards.shared.remedies import Risk
-from guards.shared.resources import MACHINES
-from guards.shared.text import printable
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.notices.runs import RUN_ENDING_KEY
 from workflows.live.output.document import Status

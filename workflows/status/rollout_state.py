@@ -18,8 +18,8 @@ from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.rules import look_up_rule
-from guards.shared.text import printable, split_clauses
+from guards.shared.messages.rules import look_up_rule
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
 from workflows.live.output.screen import format_rough_duration

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.stops import deleted_run_result
+from guards.kube.argo.run_result import deleted_run_result
 from guards.kube.errors import NotFound
 from guards.runner.follower import unknown_outcome
 from guards.shared.durations import format_duration
-from guards.shared.sentences import UNLIMITED
-from guards.shared.text import printable
+from guards.shared.messages.sentences import UNLIMITED
+from guards.shared.messages.text import printable
 from workflows.live.notices.runs import adapt_notice_for_watch
 from workflows.live.output.document import Status
 from workflows.live.output.gate_status import ReplacementStatus

@@ -30,8 +30,8 @@ from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
+from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
-from guards.shared.text import printable
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command

@@ -8,7 +8,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import KubeError
 from guards.runner.follower import UnfinishedResult
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.submission.workflow import CreateUnconfirmed
 from workflows.terminal.layout import format_table
 from workflows.terminal.problem import CommandError

@@ -16,9 +16,8 @@ from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServe
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
 from guards.runner.follower import WorkflowFollower
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import WORKFLOWS, cli_hint
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
-from guards.shared.resources import WORKFLOWS
 from workflows.live.run import parse_run, run_label_selector
 from workflows.submission.backend import ArgoBackend
 from workflows.terminal.person import whoami

@@ -14,7 +14,7 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import KubeError
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 

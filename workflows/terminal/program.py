@@ -5,7 +5,7 @@ import shlex
 import sys
 from pathlib import Path
 
-from guards.shared.cli_hints import MODULE_COMMAND, PROGRAM
+from guards.shared.messages.cli_hints import MODULE_COMMAND, PROGRAM
 
 _SUBCOMMANDS = (
     "approve|brake|connect|doctor|drill|explain|export|gate open|gate close|gate skip|init|install|plan|rehearse|"

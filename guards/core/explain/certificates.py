@@ -19,8 +19,8 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.shared.messages.remedies import Remedy, Step, new_run_remedy
 from guards.shared.naming import CERTIFICATE_NOTICE_PERIOD, WAIT_OVERDUE_AFTER
-from guards.shared.remedies import Remedy, Step, new_run_remedy
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,9 +22,9 @@ from guards.core.poll import Poll, find_unavailable_machines, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
-from guards.shared.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
-from guards.shared.resources import MACHINES
 
 MAX_REPORTED_DELETIONS = 3
 """How many stuck deletions are reported at a time, the oldest first."""

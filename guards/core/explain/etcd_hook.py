@@ -12,7 +12,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, inspection_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 from guards.shared.values import MachineDeletion
 
 

@@ -22,8 +22,8 @@ from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll, is_available
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, Start, Step, new_run_remedy
-from guards.shared.resources import MACHINES
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,9 +22,9 @@ from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
-from guards.shared import sentences
-from guards.shared.remedies import Purpose, multi_command_remedy
-from guards.shared.text import printable
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Purpose, multi_command_remedy
+from guards.shared.messages.text import printable
 
 _MAX_OVERRIDE_NOTE_LENGTH = 200  # an override's author and reason are free text
 

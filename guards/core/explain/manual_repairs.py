@@ -23,8 +23,8 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, Step, safe_remedy
-from guards.shared.resources import MACHINES
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import Remedy, Risk, Step, safe_remedy
 
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:

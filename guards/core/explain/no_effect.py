@@ -12,11 +12,11 @@ from guards.core.gate.machines.roster import pool_key_of
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.shared.argo.hooks import pool_name
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import decode_checks
-from guards.shared.hooks import pool_name
+from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import is_waived
-from guards.shared.text import did_you_mean
 
 _EVERY_POOL = ""
 """The pool key of a setting that applies to all pools."""

@@ -24,8 +24,8 @@ from guards.core.poll import (
 )
 from guards.core.verdict import Finding
 from guards.parameters import SCOPES, AutomaticRuns, BudgetScope, Scope
-from guards.shared.remedies import Remedy, Risk, Start, Step, new_run_remedy
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
+from guards.shared.messages.rules import look_up_rule
 
 
 def simulate_next_run(poll: Poll, **parameters: object) -> Poll:

@@ -21,8 +21,8 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
+from guards.shared.messages.rules import look_up_rule
 
 _MAX_REPLACEMENTS_IN_WARNING = 2
 """For how many open replacements the override's warning lists what would be skipped."""

@@ -25,7 +25,7 @@ from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.wording import join_machine_names
-from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy
+from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,7 +32,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 
 _MAX_OFFERS = 3
 """How many alternative repair runs the operator is shown at most."""

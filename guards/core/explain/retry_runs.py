@@ -39,10 +39,10 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.parameters import Scope
+from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
-from guards.shared.hooks import Phase
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.preconditions import PER_MACHINE_RULES
-from guards.shared.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.storage import Disks, parse_storage
 
 NO_FAILING_CHECK = "no-failing-check"

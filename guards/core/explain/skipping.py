@@ -23,7 +23,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.wording import join_machine_names
-from guards.shared.remedies import Remedy, Risk
+from guards.shared.messages.remedies import Remedy, Risk
 
 
 def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:

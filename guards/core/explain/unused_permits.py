@@ -35,7 +35,7 @@ from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Purpose, Remedy, inspection_remedy, multi_command_remedy, safe_remedy
+from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, multi_command_remedy, safe_remedy
 
 _UNKNOWN_CAUSE_AFTER = timedelta(minutes=2)
 """How long a permit may stay unused before the run reports that the cause is unknown.

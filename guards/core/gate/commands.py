@@ -11,10 +11,9 @@ from guards.core.model import Machine, Pool, Reference
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
-from guards.shared.resources import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 
 DOCTOR_COMMAND = "capi-rollout doctor"

@@ -23,8 +23,8 @@ from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Finding, Wait
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.preconditions import waiver_instructions
-from guards.shared.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 
 SERVER_RESOURCE = "server.metal.sidero.dev"
 

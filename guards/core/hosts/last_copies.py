@@ -27,8 +27,8 @@ from guards.core.hosts.tracking import (
 )
 from guards.core.poll import Poll
 from guards.core.wording import join_truncated
+from guards.shared.messages.remedies import Risk, safe_remedy
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import Risk, safe_remedy
 
 MAX_RISKS = 3
 """How many risks are named for one host. They are stored in the Lease."""

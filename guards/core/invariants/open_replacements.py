@@ -18,9 +18,9 @@ from guards.core.model import Pool, Snapshot
 from guards.core.permits import Permit
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
+from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import decode_checks
-from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.naming import STABLE_CONTROL_PLANE
 
 _EVERY_POOL = ""

@@ -13,7 +13,7 @@ from itertools import combinations
 from guards.core.model import Machine, Pool, Ready
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.shared.labels import Selector
-from guards.shared.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
 
 _FINISHED_PHASES = ("Succeeded", "Failed")
 

@@ -25,7 +25,7 @@ from guards.core.remediation.objections import (
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 
 _MAX_ACTIONS_IN_MESSAGE = 3
 

@@ -19,7 +19,7 @@ from guards.core.remediation.quorum import is_etcd_member
 from guards.core.verdict import Finding
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import inspection_remedy
+from guards.shared.messages.remedies import inspection_remedy
 
 
 @dataclass(frozen=True, slots=True)

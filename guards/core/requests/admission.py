@@ -48,9 +48,9 @@ from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.messages.remedies import new_run_remedy
+from guards.shared.messages.rules import RuleId
 from guards.shared.naming import RUN_RETENTION
-from guards.shared.remedies import new_run_remedy
-from guards.shared.rules import RuleId
 
 
 def decline_unrequested_run(

@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 from guards.core.gate.commands import submit_without_a_poll
 from guards.core.verdict import Finding
 from guards.parameters import Parameters, Scope
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
 from guards.shared.naming import talosconfig_key
-from guards.shared.remedies import Remedy, Step, new_run_remedy, safe_remedy
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 
 EXPIRY_WARNING_PERIOD = timedelta(days=14)

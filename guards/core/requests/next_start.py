@@ -14,8 +14,8 @@ from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.continuation import arguments_of_next_run
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.parameters import AutomaticRuns
+from guards.shared.messages.remedies import Start
 from guards.shared.naming import triggered_workflow_name
-from guards.shared.remedies import Start
 from guards.subcommand_parameters import BackstopStarts
 
 

@@ -53,7 +53,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Step, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
 
 _UNREACHABLE_CAUSE = "unreachable"
 MAX_MACHINE_CAUSES = 20

@@ -14,7 +14,7 @@ from guards.core.gate.replacements.hooks import find_missing_hooks, find_success
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll
 from guards.core.replacements import Departure, Replacement
-from guards.shared.hooks import (
+from guards.shared.argo.hooks import (
     GONE_AT_INPUT,
     OTHER_RECORDS_INPUT,
     SKIP_COMMAND_INPUT,

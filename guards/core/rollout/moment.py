@@ -29,7 +29,7 @@ from guards.core.wording import join_machine_names, join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import new_run_remedy, safe_remedy
 
 
 def preflight_now(poll: Poll, lease_state: LeaseState, lease_refusal: str | None) -> Result:

@@ -33,7 +33,7 @@ from guards.core.rollout.tracking.connectivity import (
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 
 
 def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:

@@ -52,9 +52,9 @@ from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.preparations import is_removable_now, with_preparations
 from guards.core.rounds import Round
 from guards.parameters import Scope
-from guards.shared.hooks import Phase, select_hook_names
-from guards.shared.stages import Stage
-from guards.shared.text import printable
+from guards.shared.argo.hooks import Phase, select_hook_names
+from guards.shared.argo.stages import Stage
+from guards.shared.messages.text import printable
 
 MAX_STORED_ROUNDS = 100
 """The most rounds that are stored in the Lease, whose size is limited. The oldest are dropped."""

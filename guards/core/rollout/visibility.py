@@ -13,7 +13,7 @@ from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 
 MIN_FAULT_TOLERANT_MEMBERS = 3
 """The size of the smallest etcd cluster that keeps its quorum when a member fails."""

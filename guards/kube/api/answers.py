@@ -21,7 +21,7 @@ from guards.kube.errors import (
     Unreachable,
 )
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 TRANSIENT_STATUSES = frozenset({429, 500, 502, 503, 504})
 """The HTTP statuses after which a read is retried."""

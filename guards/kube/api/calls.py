@@ -3,12 +3,11 @@
 A read is retried within the call's time limit, and none starts during the server's Retry-After period. A write is sent
 exactly once and is never retried at this or any lower layer. Any response other than a clear success or rejection
 leaves its outcome unknown, which the error states.
-
-An `action` describes the request at the start of an error message, as in `get machines default/cp-1`.
 """
 
+import random
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -16,9 +15,8 @@ from itertools import count
 from typing import TypeVar
 
 from guards.kube.api import answers
-from guards.kube.api.clock import ServerClock
+from guards.kube.api.clock import ServerClock, parse_http_date
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.retry import Deadline, backoff_seconds, parse_retry_after
 from guards.kube.api.transport import ConnectionFailed, Limits, Response, ResponseTooLarge, Transport
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
@@ -34,6 +32,25 @@ Real credentials are longer, and redacting a shorter string would also hide ordi
 """
 
 _USER_AGENT = "capi-rollout"
+
+MAX_RETRY_AFTER_SECONDS = 60.0
+"""The maximum Retry-After delay in seconds. A longer one is capped at this."""
+_MAX_DOUBLINGS = 30
+"""The maximum number of times that a retry delay doubles.
+
+The delay is capped far earlier, so this only avoids overflow.
+"""
+
+
+class Deadline:
+    """The time limit in seconds of one call, across all its attempts and pages."""
+
+    def __init__(self, total_seconds: float, monotonic: Callable[[], float]) -> None:
+        self._monotonic = monotonic
+        self._end = monotonic() + total_seconds
+
+    def seconds_left(self) -> float:
+        return max(0.0, self._end - self._monotonic())
 
 
 class RequestSender:
@@ -239,3 +256,23 @@ def _redact_credential(response: Response, headers: dict[str, str]) -> Response:
     if len(secret) < MIN_SECRET_BYTES:
         return response
     return replace(response, body=response.body.replace(secret, b"(credential)"))
+
+
+def backoff_seconds(attempt: int, first: float = 0.2, cap: float = 5.0) -> float:
+    """Return the seconds to wait after this attempt (from 0): exponential back-off with up to 50% jitter."""
+    return min(cap, first * 2.0 ** min(attempt, _MAX_DOUBLINGS)) * random.uniform(0.5, 1.0)  # noqa: S311
+
+
+def parse_retry_after(headers: Mapping[str, str]) -> float | None:
+    """Return the seconds from a Retry-After header, given as a number or a date. None if it is missing or invalid."""
+    header = headers.get("Retry-After")
+    if header is None:
+        return None
+    if header.strip().isdecimal():
+        return min(float(header), MAX_RETRY_AFTER_SECONDS)
+
+    retry_at = parse_http_date(header)
+    server_time = parse_http_date(headers.get("Date"))
+    if retry_at is None or server_time is None:
+        return None
+    return min(max(0.0, (retry_at - server_time).total_seconds()), MAX_RETRY_AFTER_SECONDS)

@@ -2,13 +2,12 @@
 
 The methods without a docstring are described in `guards.kube.ports`. A step uses them in a loop: it reads with `get`
 and `list`, and then sleeps in `wait`. Watches supply no objects; their events only end that sleep early.
-
-An `action` describes a request at the start of an error message, as in `get machines default/cp-1`.
 """
 
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import TypeVar
 from urllib.parse import urlencode
@@ -16,17 +15,15 @@ from urllib.parse import urlencode
 from guards.kube.access import ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import Body, RequestSender
-from guards.kube.api.changes import ChangedKinds
 from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.objects import api_path, api_version, collection_key, object_parser, qualified_name
 from guards.kube.api.reader import ObjectReader
 from guards.kube.api.resource_versions import VersionTracker
-from guards.kube.api.reviews import AccessReviewer
 from guards.kube.api.transport import Limits, Response
-from guards.kube.api.watch import Watcher, WatchTarget, start_watchers
-from guards.kube.errors import NotServed
+from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers
+from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READ_RATE, WATCH_RATE, RateLimiter
 from guards.shared.values import Boot
@@ -37,6 +34,52 @@ _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
 _WATCH_GRACE_SECONDS = 10
 """The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
+
+REVIEW_API_VERSION = "authorization.k8s.io/v1"
+
+
+@dataclass(frozen=True, slots=True)
+class AccessReviewer:
+    """A client that asks the API server whether the caller, or a ServiceAccount (`namespace:name`), has a permission.
+
+    Asking about a ServiceAccount requires a human operator's credentials.
+    """
+
+    sender: RequestSender
+    service_account: str = ""
+
+    def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
+        """Return whether RBAC allows the request. `resource` may name a subresource, as in `rolloutpermits/status`."""
+        action = f"may {self.service_account or 'I'} {verb} {resource}.{group} in {namespace}"
+        resource, _, subresource = resource.partition("/")
+        attributes = {"verb": verb, "group": group, "resource": resource, "namespace": namespace}
+        if name:
+            attributes["name"] = name
+        if subresource:
+            attributes["subresource"] = subresource
+
+        kind = "SubjectAccessReview" if self.service_account else "SelfSubjectAccessReview"
+        body = {
+            "apiVersion": REVIEW_API_VERSION,
+            "kind": kind,
+            "spec": self._subject() | {"resourceAttributes": attributes},
+        }
+        # A review is a POST, but it stores nothing, so it can be retried like a read.
+        response = self.sender.read(f"/apis/{REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
+
+        status = answers.parse_document(response, action, REVIEW_API_VERSION, kind).get("status") or {}
+        is_allowed = status.get("allowed")
+        if not isinstance(is_allowed, bool):
+            raise Unreachable(f"{action}: the review has no verdict")
+        return is_allowed
+
+    def _subject(self) -> Object:
+        """Return the review's `user` and `groups` for the ServiceAccount. Empty if the caller asks about itself."""
+        if not self.service_account:
+            return {}
+        namespace = self.service_account.partition(":")[0]
+        groups = ["system:serviceaccounts", "system:authenticated", f"system:serviceaccounts:{namespace}"]
+        return {"user": f"system:serviceaccount:{self.service_account}", "groups": groups}
 
 
 class Client:

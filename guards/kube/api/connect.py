@@ -1,6 +1,6 @@
 """Select the API server and credentials: a pod's ServiceAccount, or else the kubeconfig, read as kubectl reads it.
 
-in a pod, without flags     the ServiceAccount
+in a pod, without flags     the ServiceAccount's token, CA and namespace, which kubelet mounts
 --kubeconfig FILE           that file
 $KUBECONFIG = A:B           merged; the first file that sets current-context wins
 otherwise                   ~/.kube/config
@@ -11,10 +11,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from guards.kube.api.clock import monotonic_seconds
-from guards.kube.api.endpoint import Connection
-from guards.kube.api.service_account import connect_in_cluster
+from guards.kube.api.endpoint import Connection, Endpoint, validate_authorization
+from guards.kube.errors import NotConfigured
 
 SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+
+IN_CLUSTER = "in-cluster"
+"""The context of a connection that uses the pod's ServiceAccount."""
+MAX_TOKEN_AGE_SECONDS = 60.0
+"""Seconds (monotonic) after which the token is read again: kubelet replaces it well before it expires."""
 
 
 def connect(
@@ -30,7 +35,7 @@ def connect(
     """
     wants_kubeconfig = kubeconfig or context or environ.get("KUBECONFIG")
     if not wants_kubeconfig and _in_pod(environ, service_account):
-        return connect_in_cluster(environ, service_account, monotonic)
+        return _connect_in_cluster(environ, service_account, monotonic)
     from guards.kube.api.kubeconfig import connect_with_kubeconfig  # a step in a pod never needs it
 
     return connect_with_kubeconfig(kubeconfig, context, environ)
@@ -45,3 +50,58 @@ def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
     if (account / "token").exists():
         return True
     return "KUBERNETES_SERVICE_HOST" in environ and not Path("~/.kube/config").expanduser().exists()
+
+
+def _connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
+    """Return the connection to the cluster that this pod runs in.
+
+    Raise NotConfigured if the ServiceAccount is incomplete.
+    """
+    host = environ.get("KUBERNETES_SERVICE_HOST")
+    port = environ.get("KUBERNETES_SERVICE_PORT", "443")
+    if not host:
+        raise NotConfigured(
+            f"{folder} is there, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig, or run in a pod"
+        )
+
+    server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
+    ca_file = folder / "ca.crt"
+    namespace_file = folder / "namespace"
+    _read_required(ca_file, "the authority of the API server")
+
+    def load() -> Endpoint:
+        return Endpoint(server, TokenFile(folder / "token", monotonic), ca_file=str(ca_file))
+
+    pod_namespace = namespace_file.read_text().strip() if namespace_file.exists() else ""
+    connection = Connection(IN_CLUSTER, pod_namespace, load)
+    connection.get_auth_header()  # report a missing token now instead of at the first request
+    return connection
+
+
+class TokenFile:
+    """A callable that returns the Authorization header for a token file, which it rereads periodically."""
+
+    def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
+        self._path = path
+        self._monotonic = monotonic
+        self._header = ""
+        self._read_at = float("-inf")
+
+    def __call__(self) -> str:
+        if self._monotonic() - self._read_at >= MAX_TOKEN_AGE_SECONDS:
+            token = _read_required(self._path, "a token")
+            self._header = validate_authorization(f"Bearer {token}", str(self._path))
+            self._read_at = self._monotonic()
+        return self._header
+
+
+def _read_required(path: Path, expected: str) -> str:
+    """Return a file's text. If it is empty or unreadable, raise NotConfigured, naming the `expected` content."""
+    try:
+        if text := path.read_text().strip():
+            return text
+        problem = "is empty"
+    except OSError as error:
+        problem = str(error.strerror)
+    advice = f"kubectl describe pod, and see what is mounted at {path.parent}"
+    raise NotConfigured(f"{path}: {problem}, expected {expected}. Next: {advice}")

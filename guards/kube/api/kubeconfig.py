@@ -1,4 +1,4 @@
-"""Find the kubeconfig files and select a context from them, as kubectl does.
+"""Find the kubeconfig files and select a context from them, as kubectl does, including the user that it impersonates.
 
 The official client, which loads the context's credentials, takes current-context from the *last* file. With two files
 it may thus use a different cluster than kubectl, so the context is selected here and passed to it by name.
@@ -10,18 +10,20 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import yaml
 
 from guards.kube.api import proxies
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.impersonation import impersonation_headers
 from guards.kube.api.official_client import load_endpoint
 from guards.kube.errors import NotConfigured
 from guards.shared.files import read_limited
 
 _MIN_SUGGESTION_SIMILARITY = 0.3
 """How similar, from 0 to 1, a context's name must be to a mistyped name to count as a close match."""
+
+_NEXT_STEP = "Next: kubectl config view --minify"
 
 
 def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
@@ -44,7 +46,7 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
     context_label = f"context {context_name}"
     user_name = _find_entry(documents, "context", context_name).get("user")
     user = _find_entry(documents, "user", user_name)
-    headers = impersonation_headers(user, context_label)
+    headers = _impersonation_headers(user, context_label)
 
     def load() -> Endpoint:
         endpoint = load_endpoint(path_list, context_name)
@@ -124,3 +126,46 @@ def _find_entry(documents: list[dict[str, Any]], kind: str, name: object) -> Map
                 settings = entry.get(kind)
                 return settings if isinstance(settings, dict) else {}
     return {}
+
+
+def _impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[str, str], ...]:
+    """Return the impersonation headers for a kubeconfig user.
+
+    Raise NotConfigured for a field that cannot be sent, because dropping it would act with the real user's permissions.
+    """
+    extra = user.get("as-user-extra") or {}
+    if not isinstance(extra, dict):
+        raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT_STEP}")
+
+    headers = []
+    for field, header in (("as", "Impersonate-User"), ("as-uid", "Impersonate-Uid")):
+        value = user.get(field)
+        if value is None or value == "":
+            continue
+        if not _is_printable(value):
+            raise _invalid_field_error(source, field, "a printable string")
+        headers.append((header, value))
+
+    for group in _require_strings(user.get("as-groups") or [], source, "as-groups"):
+        headers.append(("Impersonate-Group", group))
+    for key, values in extra.items():
+        header = f"Impersonate-Extra-{quote(str(key), safe='')}"
+        headers += [(header, value) for value in _require_strings(values, source, "as-user-extra")]
+
+    if headers and not user.get("as"):
+        raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT_STEP}")
+    return tuple(headers)
+
+
+def _require_strings(values: object, source: str, field: str) -> list[str]:
+    if not isinstance(values, list) or not all(_is_printable(value) for value in values):
+        raise _invalid_field_error(source, field, "a list of printable strings")
+    return values
+
+
+def _is_printable(value: object) -> bool:
+    return isinstance(value, str) and value.isprintable()
+
+
+def _invalid_field_error(source: str, field: str, expected: str) -> NotConfigured:
+    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT_STEP}")

@@ -13,7 +13,7 @@ from http import HTTPStatus
 
 from guards.kube.access import Kind
 from guards.kube.api.answers import error_from_status
-from guards.kube.api.retry import backoff_seconds
+from guards.kube.api.calls import backoff_seconds
 from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
@@ -34,6 +34,9 @@ Only BOOKMARK events need to be parsed, and they are shorter. Any longer line re
 
 WatchOpener = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
+
+COALESCE_SECONDS = 0.2
+"""The seconds after a first watch event during which further events are batched with it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,3 +157,34 @@ def parse_bookmark_version(line: bytes) -> int:
 def start_watchers(watchers: Iterable[Watcher]) -> None:
     for watcher in watchers:
         threading.Thread(target=watcher.run, daemon=True).start()
+
+
+class ChangedKinds:
+    """A thread-safe set of the Kubernetes kinds that have changed.
+
+    The watch threads add kinds with `mark`. `wait` waits for a change, then returns the kinds and empties the set.
+    """
+
+    def __init__(self, sleep: Callable[[float], object]) -> None:
+        self._sleep = sleep
+        self._changed: set[Kind] = set()
+        self._has_changes = threading.Event()
+        self._lock = threading.Lock()
+
+    def mark(self, kind: Kind) -> None:
+        with self._lock:
+            self._changed.add(kind)
+            self._has_changes.set()
+
+    def wait(self, seconds: float) -> frozenset[Kind]:
+        """Wait up to `seconds` for a watch event, and return the kinds that changed.
+
+        After the first event, wait a little longer to collect those that follow it closely.
+        """
+        if self._has_changes.wait(seconds):
+            self._sleep(min(COALESCE_SECONDS, seconds))
+        with self._lock:
+            changed = frozenset(self._changed)
+            self._changed.clear()
+            self._has_changes.clear()
+            return changed

@@ -1,1 +1,6 @@
-"""Read the result and history of a run from its Workflow."""
+"""Read the state, result and history of a run from its Workflow.
+
+Start at `nodes`, and then `step_results`. A step asks `run_status` whether it may continue, and follows its `rounds`,
+`hooks` and `suspensions`. The exit handler uses `run_result`. `unstarted` explains a pod that cannot start, for hooks
+and drills. `triggered` builds the Workflow of a new run, and `applied` reads the installed WorkflowTemplate.
+"""

@@ -1,16 +1,35 @@
-"""Collect the history of a finished run from the events that each attempt of each step stored in the Argo Workflow."""
+"""Collect the history of a run from the events and log lines that each attempt of each step stored in the Workflow."""
 
+import re
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import NamedTuple
 
 from guards.core.history import Ended, Event, EventsDropped, MachineChanged
-from guards.kube.argo.event_output import get_output, read_end_event, read_node_events
-from guards.kube.argo.nodes import iter_step_pods, list_argo_nodes
-from guards.kube.argo.timelines import read_log_lines
-from guards.kube.fields import creation_time, get_time
+from guards.kube.argo.nodes import (
+    get_output,
+    iter_step_pods,
+    list_argo_nodes,
+    list_executions,
+    read_end_event,
+    read_node_events,
+    sort_by_start_time,
+)
+from guards.kube.argo.synchronization import find_queue_periods
+from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.legacy_log import events_from_log
 from guards.kube.ports import Object
 
 NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
+
+_TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
+"""A stored log line: `MM-DD HH:MM:SS TEXT`, in UTC and without the year."""
+TIMELINE_OUTPUT = "timeline"
+NO_TIMELINE_NOTE = (
+    "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,3 +111,63 @@ def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
     """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
     lines = [(line.logged_at, line.text) for line in read_log_lines(workflow)]
     return events_from_log(lines, creation_time(workflow))
+
+
+class LogLine(NamedTuple):
+    """One line of a step's stored log."""
+
+    logged_at: datetime | None
+    """The time of the line, or None if it is a note that lines are missing."""
+    step_name: str
+    text: str
+
+
+def format_attempt_logs(workflow: Object, uid: str) -> Iterator[str]:
+    """Yield a heading and the log lines for each attempt of each step, oldest first.
+
+    Yield nothing if the Workflow's UID is not `uid`.
+    """
+    if get_str(workflow, "metadata", "uid") != uid:
+        return
+
+    for step, nodes in list_executions(workflow):
+        pods = sort_by_start_time(node for node in nodes if get_str(node, "type") == "Pod")
+        for number, node in enumerate(pods, 1):
+            yield _format_heading(f"{step}, attempt {number} of {len(pods)}", node)
+            yield from _stored_lines(node)
+        if not pods:
+            yield _format_heading(step, nodes[0])
+
+    for period in find_queue_periods(workflow):
+        yield f"--- queue, {period.started_at:%Y-%m-%dT%H:%M:%SZ}, {period}"
+
+
+def _format_heading(title: str, node: Object) -> str:
+    parts = (title, get_str(node, "startedAt"), get_str(node, "phase"), get_str(node, "message"))
+    return "--- " + ", ".join(filter(None, parts))
+
+
+def _stored_lines(node: Object) -> list[str]:
+    """Return the log lines that one pod stored in its Argo node, or a note that explains why they are missing."""
+    return get_output(node, TIMELINE_OUTPUT).splitlines() or [NO_TIMELINE_NOTE]
+
+
+def read_log_lines(workflow: Object) -> Iterator[LogLine]:
+    """Yield the log lines of all steps, oldest first. Raises Malformed."""
+    created_at = creation_time(workflow)
+    for step, pod in iter_step_pods(workflow):
+        for stored_line in _stored_lines(pod):
+            logged_at, text = _split_timestamp(stored_line, created_at)
+            yield LogLine(logged_at, step, text)
+
+
+def _split_timestamp(stored_line: str, created_at: datetime) -> tuple[datetime | None, str]:
+    """Split a stored line into its time and its text. The time is None if the line has no valid timestamp."""
+    if match := _TIMESTAMPED_LINE.fullmatch(stored_line):
+        *time_fields, text = match.groups()
+        month, day, hour, minute, second = map(int, time_fields)
+        # Use the year closest to the Workflow's creation: for a run from December, January is in the next year.
+        year = created_at.year + round((created_at.month - month) / 12)
+        with suppress(ValueError):
+            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), text
+    return None, stored_line

@@ -1,10 +1,13 @@
-"""Read a Workflow's Argo nodes, and group them by the executions of the run's steps.
+"""Read a Workflow's Argo nodes: where each belongs, its parameters, and the events that its step has stored.
 
 An *Argo node* is an entry of `status.nodes`, and has nothing to do with a Kubernetes Node. Its name is a path, such as
 `run[1].workers[0].preflight`, in which each number is a position in a list of steps.
 
 A step can be executed several times in one run, for example again after a suspension. Each execution has a node of type
 Retry, and below it a node of type Pod for each attempt.
+
+Each step stores what it saw as a JSON list in its output `events`, so that the history of a run outlives its pods. An
+entry's `type` selects its class. The last entry is the `end` event, with the exit code and the status message.
 """
 
 import base64
@@ -13,19 +16,30 @@ import json
 import re
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from datetime import datetime
+from functools import cache
+from typing import Any, NamedTuple, get_args
 
-from guards.kube.argo.node_names import is_in_template_ref
+from pydantic import TypeAdapter, ValidationError
+
+from guards.core.history import Ended, Event
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe_object, get_dict, get_str, get_time
+from guards.kube.fields import describe_object, get_dict, get_list, get_str, get_time
 from guards.kube.ports import Object
-from guards.shared.semaphore import QUEUE_TEMPLATES
-from guards.shared.suspension import WAIT_STEP
+from guards.output.event_log import EVENTS_OUTPUT
+from guards.shared.argo.stages import TEMPLATE_REF_STEP
+from guards.shared.argo.step_names import QUEUE_TEMPLATES, WAIT_STEP
 
 STEP_NAMES = ("preflight", "control-plane", "workers", WAIT_STEP)
 FAILED_PHASES = ("Failed", "Error")
 
 _BRACKETED_INDEX = re.compile(r"\[(\d+)\]")
+
+_IN_TEMPLATE_REF = re.compile(rf"\]\.{TEMPLATE_REF_STEP}[\[.(]")
+
+_EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Event)}
+_TIME_FIELDS = ("at", "created", "ready")
+"""The fields in which an event can hold a time. Not every event class has all of them."""
 
 
 class _ExecutionKey(NamedTuple):
@@ -134,3 +148,85 @@ def iter_step_pods(workflow: Object) -> Iterator[tuple[str, Object]]:
 def sort_by_start_time(nodes: Iterable[Object]) -> list[Object]:
     """Sort oldest first. Times are compared as text, so that a node without one ("None") comes last."""
     return sorted(nodes, key=lambda node: str(get_time(node, "startedAt")))
+
+
+def is_in_template_ref(node: Object) -> bool:
+    """Return whether the Argo node is part of a hook that calls a user's template through `templateRef`.
+
+    Template names cannot show this, because a user's template may have the same name as one of this project's.
+    """
+    return bool(_IN_TEMPLATE_REF.search(get_str(node, "name")))
+
+
+def own_template_name(node: Object) -> str:
+    """Return the node's template name. Empty if the node is inside a `templateRef` hook."""
+    return "" if is_in_template_ref(node) else get_str(node, "templateName")
+
+
+def descendant_prefix(node: Object) -> str:
+    """Return how the names of all nodes below this one start. Argo names a child `PARENT[INDEX].STEP`."""
+    return get_str(node, "name") + "["
+
+
+def get_output(node: Object, name: str) -> str:
+    """Return an output parameter; empty if Argo collected none."""
+    return _find_parameter(node, "outputs", name)
+
+
+def get_input(node: Object, name: str) -> str:
+    """Return an input parameter; empty if the node has none of this name."""
+    return _find_parameter(node, "inputs", name)
+
+
+def _find_parameter(node: Object, section: str, name: str) -> str:
+    for parameter in get_list(node, section, "parameters"):
+        if get_str(parameter, "name") == name:
+            return get_str(parameter, "value")
+    return ""
+
+
+def read_node_events(node: Object) -> list[Event]:
+    """Return the run events in an Argo node's `events` output, skipping unknown event types.
+
+    Empty if that output is missing or invalid.
+    """
+    return _decode_events(_load_json_rows(node))
+
+
+def read_end_event(node: Object) -> Ended | None:
+    """Return the `end` event, with the exit code and status message, from an Argo node's `events` output, or None."""
+    last_row = _load_json_rows(node)[-1:]  # no event follows the end, so the others need not be decoded
+    return next((event for event in _decode_events(last_row) if isinstance(event, Ended)), None)
+
+
+def _load_json_rows(node: Object) -> list[Any]:
+    """Return the JSON objects in the node's `events` output. Empty if the output is missing or invalid."""
+    try:
+        rows = json.loads(get_output(node, EVENTS_OUTPUT) or "[]")
+    except (ValueError, RecursionError):
+        return []
+    if isinstance(rows, list) and all(isinstance(row, dict) for row in rows):
+        return rows
+    return []
+
+
+def _decode_events(rows: list[Any]) -> list[Event]:
+    """Convert JSON objects to events, skipping unknown types. If any known event is invalid, return none."""
+    known_rows = [row for row in rows if str(row.get("type")) in _EVENT_CLASSES]
+    try:
+        events = [_event_validator(row["type"]).validate_python(row) for row in known_rows]
+    except ValidationError:
+        return []
+    if any(_lacks_time_zone(event) for event in events):
+        return []
+    return events
+
+
+def _lacks_time_zone(event: Event) -> bool:
+    times = (getattr(event, name, None) for name in _TIME_FIELDS)
+    return any(isinstance(time, datetime) and time.tzinfo is None for time in times)
+
+
+@cache
+def _event_validator(event_type: str) -> TypeAdapter[Event]:
+    return TypeAdapter(_EVENT_CLASSES[event_type])

@@ -7,14 +7,12 @@ A round is the group of Argo steps for one machine. Argo runs the rounds in a lo
 import json
 
 from guards.core.rounds import MAX_WORKFLOW_BYTES, RoundsStatus
-from guards.kube.argo.event_output import get_input
-from guards.kube.argo.hook_runs import read_hook_runs, read_round_number
-from guards.kube.argo.node_names import own_template_name
-from guards.kube.argo.nodes import FAILED_PHASES
+from guards.kube.argo.hooks import read_hook_runs, read_round_number
+from guards.kube.argo.nodes import FAILED_PHASES, get_input, own_template_name
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import SCOPES
-from guards.shared.stages import MACHINE_TEMPLATE, POOL_INPUT, ROUNDS_TEMPLATE
+from guards.shared.argo.stages import MACHINE_TEMPLATE, POOL_INPUT, ROUNDS_TEMPLATE
 
 
 def read_rounds_state(workflow: Object, nodes: Object) -> RoundsStatus:

@@ -12,8 +12,8 @@ from guards.kube.errors import Malformed
 from guards.kube.fields import get_annotation, get_bool, get_duration, get_str
 from guards.kube.ports import Object
 from guards.parameters import Parameters
+from guards.shared.messages.text import printable
 from guards.shared.naming import STOP_AFTER_MACHINE
-from guards.shared.text import printable
 
 FINISH_CHECK_INTERVAL = timedelta(minutes=1)
 """How often a waiting pod reads its Workflow, which can be large, only to learn whether that has finished."""

@@ -1,15 +1,23 @@
-"""Read the latest result of each of a run's steps from the Workflow's Argo nodes.
+"""Read the latest result of each of a run's steps from the Workflow's Argo nodes, and whether Argo will retry it.
 
 A step that runs again replaces the results that it makes obsolete. For example, of `preflight`, `workers`, `wait` and
 `workers` again, only `preflight` and the second `workers` remain.
+
+Whether a step is retried is read from its last pod, because its Retry node does not show that in time. If a pod is lost
+together with its `wait` container, Argo leaves that node Running for up to 20 minutes: it looks at the Workflow again
+only after another change, or at its next resync.
 """
 
 from dataclasses import dataclass, field
 
+from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.kube.argo.nodes import FAILED_PHASES, list_executions, sort_by_start_time
+from guards.kube.argo.progress import mark_progress_complete
 from guards.kube.fields import get_list, get_str
-from guards.kube.ports import Object
-from guards.shared.suspension import WAIT_STEP
+from guards.kube.ports import ManagementCluster, Object
+from guards.shared.argo.step_names import WAIT_STEP
+
+_NO_EXIT_CODE = "-1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,3 +107,30 @@ def _build_step(name: str, nodes: list[Object]) -> StepResult:
         argo_node=last_attempt,
         pod_count=sum(get_str(node, "type") == "Pod" for node in nodes),
     )
+
+
+def has_failed_permanently(step: StepResult) -> bool:
+    """Return whether the step has failed, and Argo will not retry it."""
+    if step.phase in FAILED_PHASES:
+        return True
+    if get_str(step.argo_node, "phase") != "Failed":  # an attempt that ends as Error is always retried
+        return False
+
+    exit_code = get_str(step.argo_node, "outputs", "exitCode") or _NO_EXIT_CODE
+    retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
+    return exit_code not in retried_codes
+
+
+def awaits_retry(step: StepResult) -> bool:
+    """Return whether the step's last pod has failed, and Argo has yet to start the next."""
+    return get_str(step.argo_node, "phase") in FAILED_PHASES and not has_failed_permanently(step)
+
+
+def wake_argo(cluster: ManagementCluster, namespace: str, step: StepResult) -> None:
+    """Make Argo reconcile the Workflow now if the step's pod was lost, so that the step is retried soon.
+
+    Any write to the pod's WorkflowTaskResult has that effect. This one resets the pod's progress estimate, which is
+    obsolete anyway.
+    """
+    if get_str(step.argo_node, "phase") in FAILED_PHASES and step.argo_node.get("taskResultSynced") is False:
+        mark_progress_complete(cluster, namespace, get_str(step.argo_node, "id"))

@@ -10,8 +10,7 @@ from guards.kube.access import ARGO_GROUP, WORKFLOW
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.shared.naming import WORKFLOW_TEMPLATE, instance_labels
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import WORKFLOW_TEMPLATE, instance_labels, run_metadata
 
 TRIGGER_ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 """The WorkflowTemplate parameters of a triggered run. The order matters: the Sensor sets them by position."""

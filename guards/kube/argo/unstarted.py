@@ -17,7 +17,7 @@ from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 T = TypeVar("T")
 CANNOT_START_PREFIX = "its pod cannot start: "

@@ -4,29 +4,64 @@ Each Machine is assigned to its pool by its owner references, such as Machine ->
 are matched by UID, because a recreated object can have the same name. A Machine whose owners lead to no pool is kept,
 with an `orphan_reason`.
 
-Why a Machine is outdated comes from the adapter's `Assessment` for the control plane, and from `WorkerOwners`, an
-index of the MachineDeployments and MachineSets, for the workers.
+Control-plane providers differ in which machines they replace, and in which order. The provider's adapter therefore
+assesses the machines first, and the Pool is built from its `Assessment`. A worker is outdated if its MachineSet is.
+
+A Cluster has a topology if a ClusterClass manages it. A new Kubernetes version is then set on the Cluster, and is
+pending for a pool until Cluster API passes it on.
 """
 
-from collections.abc import Iterator
-from dataclasses import fields
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from guards.core.model import Machine, MachineFacts, Snapshot
-from guards.kube.capi.control_plane_pool import assess_control_plane, build_control_plane_pool, is_member_of
-from guards.kube.capi.control_planes.adapter import Assessment
-from guards.kube.capi.health_checks import match_health_checks
+from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Ready, Snapshot, Topology
+from guards.kube.capi import machine_sets, topology
+from guards.kube.capi.conditions import MISSING_CONDITION
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
+from guards.kube.capi.control_planes.kubeadm import KUBEADM
+from guards.kube.capi.fingerprints import Fingerprints, hash_json
+from guards.kube.capi.health_checks import ParsedHealthCheck, match_health_checks
 from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import ParsedMachine
-from guards.kube.capi.parsed_objects import ParsedObjects
-from guards.kube.capi.worker_pools import WorkerOwners, build_worker_pool, index_worker_owners, is_owned_by
-from guards.parameters import Scope
+from guards.kube.capi.rows import ParsedPool
+from guards.kube.capi.templates import describe_revert_values, template_fingerprint
+from guards.parameters import Role, Scope
+from guards.shared.values import Reference
 
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
 """The fields that a ParsedMachine and a Machine both inherit from MachineFacts."""
 UNKNOWN_HEALTH = MachineHealth()
 """The health status of a Machine that has no conditions."""
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedObjects:
+    """The parsed Cluster API objects of one poll.
+
+    `control_plane` is None if the Cluster has no control plane of a supported kind, or if the run covers only the
+    workers.
+    """
+
+    cluster: ClusterFacts
+    control_plane: ParsedPool | None
+    deployments: tuple[ParsedPool, ...]
+    machine_sets: tuple[ParsedPool, ...]
+    machines: tuple[ParsedMachine, ...]
+    talos_config_hashes: Mapping[str, Fingerprints]
+    """The field hashes of each TalosConfig, by its name."""
+    source_templates: Mapping[Reference, Reference | None]
+    """The template that each infrastructure machine was cloned from, or None if it does not record one."""
+    health_checks: tuple[ParsedHealthCheck, ...] = ()
+    unknown_template_reasons: tuple[str, ...] = ()
+    """The reasons why the templates of some control-plane machines cannot be determined."""
+    machine_events: Mapping[str, MachineEvent] | None = None
+    """The control-plane provider's Kubernetes Event about each Machine, by Machine name.
+
+    None if Events cannot be read.
+    """
 
 
 class _Membership(NamedTuple):
@@ -40,14 +75,14 @@ class _Membership(NamedTuple):
 def assemble_snapshot(objects: ParsedObjects, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
     """Build the Snapshot of one poll. `server_ahead` is how far the API server's clock is ahead of `taken_at`."""
     server_time = taken_at + server_ahead
-    owners = index_worker_owners(objects, server_time)
-    assessment = assess_control_plane(objects, server_time)
+    owners = _index_worker_owners(objects, server_time)
+    assessment = _assess_control_plane(objects, server_time)
 
     pools = []
     if objects.control_plane:
-        pools.append(build_control_plane_pool(objects.control_plane, objects, assessment))
+        pools.append(_build_control_plane_pool(objects.control_plane, objects, assessment))
     for deployment in owners.deployments.values():
-        pools.append(build_worker_pool(deployment, owners, objects.cluster.topology))
+        pools.append(_build_worker_pool(deployment, owners, objects.cluster.topology))
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
     is_legacy_capi = not any(parsed.health for parsed in objects.machines)
@@ -76,8 +111,20 @@ def _version_notes(objects: ParsedObjects, is_legacy_capi: bool) -> Iterator[str
         )
 
 
+@dataclass(frozen=True, slots=True)
+class _WorkerOwners:
+    """The Cluster's MachineDeployments and MachineSets, indexed by UID."""
+
+    deployments: Mapping[str, ParsedPool]
+    sets: Mapping[str, ParsedPool]
+    sets_by_deployment: Mapping[str, list[ParsedPool]]
+    """The MachineSets of each MachineDeployment, by the MachineDeployment's UID."""
+    outdated: machine_sets.OutdatedReasons
+    """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
+
+
 def _build_machine(
-    parsed: ParsedMachine, membership: _Membership, owners: WorkerOwners, is_legacy_capi: bool
+    parsed: ParsedMachine, membership: _Membership, owners: _WorkerOwners, is_legacy_capi: bool
 ) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
     reported_health = parsed.health
@@ -109,17 +156,211 @@ def _build_machine(
 
 
 def _find_membership(
-    machine: ParsedMachine, objects: ParsedObjects, owners: WorkerOwners, assessment: Assessment
+    machine: ParsedMachine, objects: ParsedObjects, owners: _WorkerOwners, assessment: Assessment
 ) -> _Membership:
     """Follow a Machine's owner references to its pool."""
     if machine.cluster_name != objects.cluster.name:
         return _Membership(orphan_reason=f"belongs to Cluster {machine.cluster_name or '(none)'} by spec.clusterName")
-    if objects.control_plane and is_member_of(machine, objects.control_plane):
+    if objects.control_plane and _is_member_of(machine, objects.control_plane):
         return _Membership(objects.control_plane.name, assessment.outdated[machine.name])
-    if not machine.is_control_plane and is_owned_by(machine, "MachineSet", owners.sets):
+    if not machine.is_control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
         machine_set = owners.sets[machine.owner.uid]
         deployment = owners.deployments[machine_set.owner.uid]
         return _Membership(deployment.name, owners.outdated[machine_set.uid])
     if machine.owner.kind:
         return _Membership(orphan_reason=f"is owned by an unknown {machine.owner.kind}")
     return _Membership(orphan_reason="has no owner")
+
+
+def _assess_control_plane(objects: ParsedObjects, now: datetime) -> Assessment:
+    """Ask the provider's adapter which control-plane machines are outdated, and which is removed next."""
+    pool = objects.control_plane
+    if pool is None:
+        return Assessment(outdated={})
+
+    members = []
+    for machine in objects.machines:
+        if machine.control_plane_machine and _is_member_of(machine, pool):
+            template = objects.source_templates.get(machine.infrastructure_ref)
+            config = objects.talos_config_hashes.get(machine.bootstrap_config_name)
+            members.append(replace(machine.control_plane_machine, source_template=template, config_hashes=config))
+
+    paused_object = ""
+    if objects.cluster.paused:
+        paused_object = f"Cluster {objects.cluster.name}"
+    elif pool.paused:
+        paused_object = f"{pool.kind} {pool.name}"
+
+    control_plane = ControlPlane(
+        name=pool.name,
+        state=pool.control_plane_state,
+        machines=members,
+        now=now,
+        failure_domains=objects.cluster.failure_domains,
+        paused_object_name=paused_object,
+        machine_events=objects.machine_events,
+    )
+    return _adapter_for(pool).assess(control_plane)
+
+
+def _build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects, assessment: Assessment) -> Pool:
+    """Build the control plane's Pool from its parsed object and its adapter's assessment."""
+    adapter = _adapter_for(control_plane)
+    state = control_plane.control_plane_state
+    infrastructure = state.infrastructure
+    remediating = []
+    if adapter.remediates_itself:
+        remediating = [
+            machine.name for machine in objects.machines if _is_remediation_requested(machine, control_plane)
+        ]
+    return replace(
+        _build_base_pool(control_plane, Scope.CONTROL_PLANE),
+        unknown_state_reasons=(*objects.unknown_template_reasons, *assessment.unknown),
+        version=state.version,
+        spec_parts={
+            "template": hash_json([infrastructure.kind_and_group, infrastructure.name]),
+            f"config/{control_plane.api_version}": state.config_hash,
+        },
+        infrastructure_provider=(infrastructure.group, infrastructure.kind),
+        health_problems=state.health_problems,
+        etcd_healthy=state.etcd_healthy,
+        cert_rotation_lead_time=state.rotates_before,
+        provider=adapter.provider,
+        remediating_machine_names=tuple(remediating),
+        is_topology_managed=objects.cluster.topology is not None,
+        pending_upgrade_message=topology.pending_control_plane_upgrade(objects.cluster.topology, state.version),
+        removal_order=assessment.removal_order,
+        etcd_safe_to_remove_names=assessment.expendable,
+        deletions=assessment.deletions,
+        ungated_reason=assessment.ungated,
+    )
+
+
+def _is_member_of(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
+    return machine.is_control_plane and machine.owner == (control_plane.kind, control_plane.uid)
+
+
+def _is_remediation_requested(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
+    """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
+    if not machine.control_plane_machine or not _is_member_of(machine, control_plane):
+        return False
+    health_check = machine.control_plane_machine.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
+    remediation = machine.control_plane_machine.conditions.get("OwnerRemediated", MISSING_CONDITION)
+    return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
+
+
+def _adapter_for(row: ParsedPool) -> Adapter:
+    adapter = registry.adapter_for_version(row.kind, row.api_version)
+    assert adapter is not None, "an adapter has read the row"
+    return adapter
+
+
+def _index_worker_owners(objects: ParsedObjects, now: datetime) -> _WorkerOwners:
+    """Index the Cluster's MachineDeployments and MachineSets, and determine what is outdated."""
+    deployments = {row.uid: row for row in objects.deployments if row.cluster_name == objects.cluster.name}
+    sets = {row.uid: row for row in objects.machine_sets if _is_owned_by(row, "MachineDeployment", deployments)}
+    sets_by_deployment: dict[str, list[ParsedPool]] = {uid: [] for uid in deployments}
+    for machine_set in sets.values():
+        sets_by_deployment[machine_set.owner.uid].append(machine_set)
+
+    outdated: dict[str, tuple[str, ...]] = {}
+    for uid, deployment in deployments.items():
+        outdated |= machine_sets.find_outdated_reasons(deployment, sets_by_deployment[uid], now)
+    return _WorkerOwners(
+        deployments=deployments,
+        sets=sets,
+        sets_by_deployment=sets_by_deployment,
+        outdated=outdated,
+    )
+
+
+def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_topology: Topology | None) -> Pool:
+    """Build a MachineDeployment's Pool, including any upgrade that a ClusterClass has yet to apply to it."""
+    sets = owners.sets_by_deployment[deployment.uid]
+    pending_upgrade = topology.pending_worker_upgrade(
+        cluster_topology, deployment.topology_name, deployment.template.version
+    )
+    pending_template = ""
+    if cluster_topology and pending_upgrade:
+        upgraded = replace(deployment.template, version=cluster_topology.version)
+        pending_template = template_fingerprint(upgraded, deployment.rollout_after)
+    return replace(
+        _build_base_pool(deployment, Scope.WORKERS),
+        paused_object_names=_name_paused_objects(deployment, *sets),
+        unfinished_reasons=machine_sets.find_unfinished_reasons(deployment, sets, owners.outdated),
+        machine_sets=tuple(_sets_oldest_first(deployment, owners)),
+        is_topology_managed=cluster_topology is not None and bool(deployment.topology_name),
+        pending_upgrade_message=pending_upgrade,
+        infrastructure_provider=(
+            deployment.template.infrastructure_ref.group,
+            deployment.template.infrastructure_ref.kind,
+        ),
+        pending_template_fingerprint=pending_template,
+        joins_with_kubeadm=deployment.template.bootstrap_ref.kind == KUBEADM.bootstrap_template.name,
+        template_fingerprint=template_fingerprint(deployment.template, deployment.rollout_after),
+        spec_parts={"template": template_fingerprint(deployment.template, rollout_after=None)},
+        blocked_reason=_why_blocked(deployment, sets),
+    )
+
+
+def _is_owned_by(row: ParsedMachine | ParsedPool, kind: str, owners: Mapping[str, ParsedPool]) -> bool:
+    return row.owner.kind == kind and row.owner.uid in owners
+
+
+def _sets_oldest_first(deployment: ParsedPool, owners: _WorkerOwners) -> Iterator[MachineSet]:
+    sets = owners.sets_by_deployment[deployment.uid]
+
+    # For an in-place update, the current MachineSet lists the old sets whose Machines move to it. An outdated set
+    # may still have such a list from an earlier rollout.
+    move_sources: set[str] = set()
+    for machine_set in sets:
+        if not owners.outdated[machine_set.uid]:
+            move_sources.update(machine_set.source_machine_set_names)
+
+    for machine_set in sorted(sets, key=lambda machine_set: (machine_set.created_at, machine_set.name)):
+        yield MachineSet(
+            name=machine_set.name,
+            uid=machine_set.uid,
+            generation=machine_set.generation,
+            replicas=machine_set.replicas,
+            is_outdated=bool(owners.outdated[machine_set.uid]),
+            updates_in_place=machine_set.name in move_sources,
+            ready_replicas=machine_set.ready_replicas,
+            outdated_template_values=describe_revert_values(machine_set.template, deployment.template),
+        )
+
+
+def _why_blocked(deployment: ParsedPool, sets: list[ParsedPool]) -> str:
+    """Return why the pool cannot create a Machine, preferring the reason of a MachineSet that lacks one."""
+    for machine_set in sets:
+        if machine_set.blocked_reason and machine_set.replicas > machine_set.status_replicas:
+            return machine_set.blocked_reason
+    return deployment.blocked_reason
+
+
+def _build_base_pool(row: ParsedPool, scope: Role) -> Pool:
+    """Return a Pool with the fields that are read alike for a control plane and a MachineDeployment."""
+    return Pool(
+        kind=row.kind,
+        name=row.name,
+        uid=row.uid,
+        scope=scope,
+        generation=row.generation,
+        spec_changed_at=row.spec_changed_at,
+        replicas=row.replicas,
+        strategy=row.strategy,
+        paused_object_names=_name_paused_objects(row),
+        deleting=row.deleting,
+        unfinished_reasons=(),
+        unknown_state_reasons=(),
+        min_ready_duration=row.min_ready_duration,
+        has_readiness_requirements=row.has_readiness_gates or row.min_ready_duration > timedelta(0),
+        version=row.template.version,
+        deletion_order=row.deletion_order,
+        skipped_preflight_checks=row.skipped_preflight_checks,
+        blocked_reason=row.blocked_reason,
+    )
+
+
+def _name_paused_objects(*objects: ParsedPool) -> tuple[str, ...]:
+    return tuple(f"{row.kind} {row.name}" for row in objects if row.paused)

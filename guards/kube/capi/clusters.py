@@ -1,11 +1,9 @@
 """Parse a Cluster object of either API version, v1beta1 or v1beta2. An invalid field raises Malformed."""
 
 from guards.core.model import ClusterFacts, Ready
-from guards.kube.capi.condition_messages import flatten_message
-from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
-from guards.kube.capi.paths import status_path
-from guards.kube.capi.references import parse_reference
-from guards.kube.capi.rows import has_paused_annotation
+from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, flatten_message, get_condition
+from guards.kube.capi.rows import has_paused_annotation, status_path
+from guards.kube.capi.templates import parse_reference
 from guards.kube.capi.topology import read_topology
 from guards.kube.fields import (
     get_bool,

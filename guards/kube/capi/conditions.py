@@ -1,13 +1,59 @@
-"""Read conditions uniformly from both API versions. A missing one is Unknown, and the worst of duplicates wins."""
+"""Read Cluster API's conditions from both API versions, and turn their messages into short lines.
 
+A missing condition is Unknown, and the worst of duplicates wins.
+
+A bootstrap provider's error can quote the machine configuration, which contains secrets, so it is redacted. Such an
+error can also appear in the message of the Ready condition, which is a summary of the other conditions:
+
+    * InfrastructureReady: no host is available
+    * NodeHealthy: Waiting for a Node
+"""
+
+import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
+from guards.kube.capi.redaction import redact_config
 from guards.kube.fields import get_int, get_list, get_str, get_time
 from guards.kube.ports import Object
+from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 
 _SEVERITY = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
+
+CONDITIONS_PATH = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
+"""The path of a Cluster API object's v1beta2-style conditions, by API version."""
+LEGACY_CONDITIONS_PATH = {
+    "v1beta2": ("status", "deprecated", "v1beta1", "conditions"),
+    "v1beta1": ("status", "conditions"),
+}
+"""The path of the older v1beta1-style conditions, by API version.
+
+The Ready condition in that list reflects neither the Node's health nor a deletion.
+"""
+
+MAX_REASON_CHARS = 200
+"""The maximum number of characters kept from a condition's message."""
+MAX_CAUSE_CHARS = 320
+"""The maximum length of a cause in characters.
+
+The longest MachineSet preflight message (version skew) has about 230.
+"""
+BOOTSTRAP_CONDITIONS = ("BootstrapConfigReady", "BootstrapReady")
+"""The same condition under its v1beta2 name and its v1beta1 name."""
+_FLATTEN_INPUT_FACTOR = 8
+"""How many times the output limit is read from a message, which shrinks when its whitespace is collapsed."""
+_PREAMBLE = ""
+"""The key in a parsed Ready message for the text before the first condition type."""
+_BULLET = re.compile(r"^ *\* ", re.MULTILINE)
+_SUMMARY_ENTRY = re.compile(r"^\* ([\w./-]+):", re.MULTILINE)
+
+_SCALING_PREFIX = re.compile(
+    r"^Scaling (up|down)( from \d+ to \d+ replicas| control plane to \d+ replicas \(actual \d+\))?"
+    r"( (is|would be) blocked( because)?)?:?"
+)
+"""The start of a scaling message, such as `Scaling up from 2 to 3 replicas is blocked because:`. The cause follows."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,18 +69,6 @@ class Condition:
 
 
 MISSING_CONDITION = Condition()
-
-
-CONDITIONS_PATH = {"v1beta2": ("status", "conditions"), "v1beta1": ("status", "v1beta2", "conditions")}
-"""The path of a Cluster API object's v1beta2-style conditions, by API version."""
-LEGACY_CONDITIONS_PATH = {
-    "v1beta2": ("status", "deprecated", "v1beta1", "conditions"),
-    "v1beta1": ("status", "conditions"),
-}
-"""The path of the older v1beta1-style conditions, by API version.
-
-The Ready condition in that list reflects neither the Node's health nor a deletion.
-"""
 
 
 def get_condition(item: Object, path: tuple[str, ...], condition_type: str) -> Condition:
@@ -59,3 +93,81 @@ def _parse_condition(entry: Object) -> Condition:
         is_present=True,
         observed_generation=get_int(entry, "observedGeneration"),
     )
+
+
+def describe_condition(condition_type: str, reported: Condition, limit: int = MAX_CAUSE_CHARS) -> str:
+    """Return `reason: message` of a Machine's condition."""
+    if condition_type in BOOTSTRAP_CONDITIONS:
+        message = redact_config(reported.message)
+    elif condition_type in ("Ready", "Available"):
+        message = "\n* ".join(summary_lines(reported.message))
+    else:
+        message = reported.message
+    return flatten_message(f"{reported.reason}: {message}".strip(": "), limit)
+
+
+def flatten_message(message: str, limit: int = MAX_CAUSE_CHARS) -> str:
+    """Flatten a condition's message, which may be a nested bullet list, into one line of at most `limit` characters."""
+    bullets = _BULLET.split(message[: _FLATTEN_INPUT_FACTOR * limit])
+    entries = [" ".join(bullet.split()) for bullet in bullets]
+    line = "; ".join(entry for entry in entries if entry)
+    line = line.replace(":; ", ": ")  # an entry that ends with a colon introduces the next one
+    return printable(line, limit)
+
+
+def parse_summary(message: str) -> dict[str, str]:
+    """Split the message of a Ready condition by condition type.
+
+    It has lines such as `* NodeHealthy: ...`. Any text before the first of them is stored under `_PREAMBLE`.
+    """
+    parts = [_PREAMBLE, *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
+    entries = zip(parts[::2], parts[1::2], strict=True)
+    return {condition_type: detail.strip().removeprefix("* ") for condition_type, detail in entries}
+
+
+def summary_lines(message: str) -> Iterator[str]:
+    """Yield the entries in the message of a Ready condition, ending with a redacted bootstrap error if there is one."""
+    for condition_type, detail in parse_summary(message).items():
+        if condition_type in BOOTSTRAP_CONDITIONS:
+            yield f"{condition_type}: {redact_config(detail)}"
+            return  # what follows may be more lines of the quoted configuration
+        if condition_type in (_PREAMBLE, "NodeHealthy"):
+            yield detail
+        else:
+            yield f"{condition_type}: {detail}"
+
+
+def scaling_blocked_reason(pool: Object, version: str) -> str:
+    """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
+    scaling = get_condition(pool, CONDITIONS_PATH[version], "ScalingUp")
+    cause = ""
+    if scaling.status is not Ready.UNKNOWN:
+        cause = _without_scaling_summary(scaling.message)
+    elif scaling.reason == "InternalError":
+        cause = describe_condition("ScalingUp", scaling)
+    if cause:
+        return cause
+
+    created = get_condition(pool, LEGACY_CONDITIONS_PATH[version], "MachinesCreated")
+    return _creation_failure(created)
+
+
+def control_plane_blocked_reason(control_plane: Object) -> str:
+    """Return why a TalosControlPlane cannot create or remove a Machine."""
+    created = get_condition(control_plane, ("status", "conditions"), "MachinesCreated")
+    resized = get_condition(control_plane, ("status", "conditions"), "Resized")
+    cause = _without_scaling_summary(resized.message) if resized.status is Ready.FALSE else ""
+    return _creation_failure(created) or cause
+
+
+def _creation_failure(created: Condition) -> str:
+    """Return the cause in a MachinesCreated condition, or "" unless the condition is False."""
+    if created.status is not Ready.FALSE:
+        return ""
+    quotes_configuration = created.reason.startswith("Bootstrap")
+    message = redact_config(created.message) if quotes_configuration else created.message
+    return flatten_message(f"{created.reason}: {message}".strip(": "))
+
+
+def _without_scaling_summary(message: str) -> str:
+    return flatten_message(_SCALING_PREFIX.sub("", message, count=1))

@@ -17,8 +17,8 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import require_str
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
-from guards.shared import sentences
-from guards.shared.text import printable, truncate_bytes
+from guards.shared.messages import sentences
+from guards.shared.messages.text import printable, truncate_bytes
 
 MAX_NOTE_BYTES = 1_024
 """The maximum size in bytes of an Event's note that the API server accepts."""

@@ -8,9 +8,8 @@ from contextlib import suppress
 from typing import Any, NamedTuple, TypeVar
 
 from guards.kube.access import Kind
-from guards.kube.attribution import attribute_to_object
 from guards.kube.errors import Malformed, NotFound
-from guards.kube.fields import describe_object, require_str
+from guards.kube.fields import attribute_to_object, describe_object, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.kube.rate_limit import RateLimiter
 

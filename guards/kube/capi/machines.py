@@ -9,43 +9,39 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+from guards.core.evidence import is_ip
 from guards.core.model import MachineFacts, Ready
-from guards.kube.capi import causes
-from guards.kube.capi.condition_messages import MAX_REASON_CHARS, describe_condition
+from guards.kube.capi import machine_health
 from guards.kube.capi.conditions import (
     CONDITIONS_PATH,
     LEGACY_CONDITIONS_PATH,
+    MAX_REASON_CHARS,
     MISSING_CONDITION,
     Condition,
     conditions_by_type,
+    describe_condition,
     get_condition,
 )
 from guards.kube.capi.control_planes.adapter import ControlPlaneMachine
-from guards.kube.capi.drains import read_drain_timeout
 from guards.kube.capi.machine_health import (
     MachineHealth,
+    find_remediation_blockers,
     is_failing,
     is_kubelet_silent,
     node_ready_condition,
     read_health,
     read_legacy_health,
+    was_never_available,
+    was_never_ready,
 )
-from guards.kube.capi.machine_history import was_never_available, was_never_ready
-from guards.kube.capi.machine_hosts import (
-    has_host,
-    is_provisioned,
-    read_hostnames,
-    read_ip_addresses,
-    read_sidero_server,
-)
-from guards.kube.capi.references import parse_reference
-from guards.kube.capi.remediation_blockers import find_remediation_blockers
-from guards.kube.capi.teardown import read_teardown
+from guards.kube.capi.teardown import read_drain_timeout, read_teardown
+from guards.kube.capi.templates import parse_reference
 from guards.kube.capi.updates import outdated_kubelet_version, read_in_place_update
 from guards.kube.fields import (
     Owner,
     creation_time,
     get_annotation,
+    get_bool,
     get_label,
     get_list,
     get_metadata_map,
@@ -69,6 +65,10 @@ pause.
 MAX_DELETION_CHARS = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
 _TALOS_OS_IMAGE = re.compile(r"Talos \((v\d{1,4}\.\d{1,4}\.[-\w.]{1,60})\)")
+
+_DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
+_HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_DNS_LABEL}(\.{_DNS_LABEL})*")
+"""A DNS name: at most 253 characters, in labels of at most 63."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,12 +112,14 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
     deleting_condition = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
     node_name = get_str(machine, "status", "nodeRef", "name")
     talos = _TALOS_OS_IMAGE.fullmatch(get_str(machine, "status", "nodeInfo", "osImage"))
-    infrastructure_ready = is_provisioned(machine, version) and not causes.is_infrastructure_unready(machine, version)
+    infrastructure_ready = _is_provisioned(machine, version) and not machine_health.is_infrastructure_unready(
+        machine, version
+    )
 
     is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
     role: Role = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
     required_types = required_condition_types(required_conditions, role)
-    awaits_bootstrap_data = not node_name and causes.awaits_bootstrap_data(machine, version)
+    awaits_bootstrap_data = not node_name and machine_health.awaits_bootstrap_data(machine, version)
 
     in_place_update = read_in_place_update(machine, conditions_path)
     node_ready = node_ready_condition(machine, version)
@@ -145,7 +147,9 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         has_only_legacy_conditions=has_only_legacy_conditions,
         node_name=node_name,
         talos_version=talos[1] if talos else "",
-        waiting_for_node_message="" if node_name else causes.missing_node_cause(machine, version, MAX_REASON_CHARS),
+        waiting_for_node_message=""
+        if node_name
+        else machine_health.missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
         not_ready_message=_why_not_ready(
@@ -162,13 +166,13 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         # Availability, and the state of the host and the Node
         unmet_condition_messages=tuple(_unmet_conditions(machine, conditions_path, required_types)),
         paused=get_annotation(machine, PAUSED_ANNOTATION) is not None,
-        addresses=tuple(read_ip_addresses(machine)),
-        hostnames=read_hostnames(machine),
+        addresses=tuple(_read_ip_addresses(machine)),
+        hostnames=_read_hostnames(machine),
         is_kubelet_unresponsive=is_kubelet_silent(node_ready),
         node_ready_status=node_ready.status,
         node_ready_since=node_ready.last_transition_at,
         has_host=has_host(machine, version),
-        server_name=read_sidero_server(machine),
+        server_name=_read_sidero_server(machine),
         was_never_available=was_never_available(machine, conditions_path),
         was_node_never_ready=_was_node_never_ready(
             machine, node_ready, was_updated=in_place_update.changed_at is not None
@@ -215,10 +219,10 @@ def _parse_control_plane_machine(machine: Object, version: str) -> ControlPlaneM
 def _why_not_ready(machine: Object, version: str, *, awaits_bootstrap_data: bool, infrastructure_ready: bool) -> str:
     """Return the cause at the first stage that is incomplete: bootstrap data, infrastructure, then the Node."""
     if awaits_bootstrap_data:
-        return causes.bootstrap_pending_reason(machine, version)
+        return machine_health.bootstrap_pending_reason(machine, version)
     if not infrastructure_ready:
-        return causes.infrastructure_unready_reason(machine, version)
-    return causes.not_ready_cause(machine, version)
+        return machine_health.infrastructure_unready_reason(machine, version)
+    return machine_health.not_ready_cause(machine, version)
 
 
 def _describe_deletion(deleting: Condition) -> str:
@@ -248,3 +252,44 @@ def _was_paused(machine: Object, paused: Condition) -> bool:
     if paused.last_transition_at is None:
         return False
     return paused.last_transition_at > creation_time(machine) + FIRST_RECONCILE_GRACE
+
+
+def has_host(machine: Object, version: str) -> bool:
+    """Return whether the infrastructure provider has assigned a host to the Machine."""
+    if get_str(machine, "spec", "providerID") or get_list(machine, "status", "addresses"):
+        return True
+    return _is_provisioned(machine, version)
+
+
+def _is_provisioned(machine: Object, version: str) -> bool:
+    if version == "v1beta2":
+        return get_bool(machine, "status", "initialization", "infrastructureProvisioned")
+    return get_bool(machine, "status", "infrastructureReady")
+
+
+def _read_hostnames(machine: Object) -> tuple[str, ...]:
+    return tuple(name for name in _addresses_of_type(machine, "Hostname") if _HOST_NAME.fullmatch(name))
+
+
+def _read_ip_addresses(machine: Object) -> Iterator[str]:
+    """Return the Machine's IP addresses, internal ones first.
+
+    Entries that are not IPs are omitted, as they are never queried.
+    """
+    internal = _addresses_of_type(machine, "InternalIP")
+    external = _addresses_of_type(machine, "ExternalIP")
+    return filter(is_ip, internal + external)
+
+
+def _read_sidero_server(machine: Object) -> str:
+    """Return the name of the Sidero Server in the Machine's providerID, or "".
+
+    Only a valid object name is accepted, because it ends up in commands that an operator will copy.
+    """
+    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", get_str(machine, "spec", "providerID"))
+    return match[1] if match else ""
+
+
+def _addresses_of_type(machine: Object, address_type: str) -> list[str]:
+    entries = get_list(machine, "status", "addresses")
+    return [get_str(entry, "address") for entry in entries if get_str(entry, "type") == address_type]

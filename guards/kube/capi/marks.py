@@ -9,7 +9,7 @@ from guards.core.model import Machine, Pool
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.fields import get_annotation, get_bool, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters

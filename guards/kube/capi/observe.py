@@ -1,39 +1,43 @@
 """Poll a Cluster: relist the kinds that may have changed, reuse the rest, and join them into a Snapshot.
 
 A watch event only marks a kind for relisting. Machines are listed at every poll and all kinds every five minutes, so a
-stalled watch only delays the reaction by minutes.
+stalled watch only delays the reaction by minutes. The Machines can also reveal earlier that the cached MachineSets and
+MachineDeployments are stale: a worker has left, or has an owner that the cache lacks.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Ready, Snapshot
 from guards.core.readings import CheckReading
 from guards.core.rollout.rules.exemptions import with_exemptions
-from guards.kube.access import CLUSTER, MACHINE, MACHINE_HEALTH_CHECK, Kind
-from guards.kube.capi.assemble import assemble_snapshot
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, MACHINE_SET, Kind
+from guards.kube.capi import rows
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
-from guards.kube.capi.control_plane_reader import ControlPlaneReader
+from guards.kube.capi.control_plane_reader import (
+    ControlPlaneReader,
+    InfrastructureReader,
+    MachineOrigins,
+    read_machine_events,
+    read_origins,
+)
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.health_checks import ParsedHealthCheck, parse_health_check
-from guards.kube.capi.infrastructure import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache
-from guards.kube.capi.machine_events import read_machine_events
 from guards.kube.capi.machines import ParsedMachine, parse_machine
-from guards.kube.capi.origins import MachineOrigins, read_origins
-from guards.kube.capi.parsed_objects import ParsedObjects
 from guards.kube.capi.provider import add_provider_limits
-from guards.kube.capi.worker_reader import WorkerObjects, WorkerReader
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.permits import read_gate
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.kube.rate_limit import LIST_RATE, RateLimiter
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.check_specs import Check
+from guards.shared.messages.cli_hints import CLUSTERS
+from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.naming import CLUSTER_LABEL
-from guards.shared.remedies import inspection_remedy
-from guards.shared.resources import CLUSTERS
 
 FULL_RELIST_INTERVAL = timedelta(minutes=5)
 ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
@@ -41,6 +45,36 @@ ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), 
 
 Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
 """
+
+
+class WorkerObjects(NamedTuple):
+    machine_sets: tuple[rows.ParsedPool, ...] = ()
+    deployments: tuple[rows.ParsedPool, ...] = ()
+
+
+class WorkerReader:
+    """Reads the owners of one Cluster's worker Machines, poll after poll."""
+
+    def __init__(self, cache: ObjectCache) -> None:
+        self._cache = cache
+        self._worker_uids: frozenset[str] = frozenset()
+        """The UIDs of the worker Machines at the last poll, except those being deleted."""
+
+    def read(self, machines: list[ParsedMachine]) -> WorkerObjects:
+        """Return the MachineSets and MachineDeployments, from the cache unless `machines` show that it is stale."""
+        workers = [machine for machine in machines if not machine.is_control_plane]
+        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
+        departed_uids = self._worker_uids - worker_uids
+        if departed_uids:
+            # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
+            self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
+        self._worker_uids = worker_uids
+
+        set_uids = {row.owner.uid for row in machines if row.owner.kind == MACHINE_SET.name}
+        sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
+        deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
+        deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
+        return WorkerObjects(machine_sets=tuple(sets), deployments=tuple(deployments))
 
 
 @dataclass
@@ -231,3 +265,7 @@ def _is_disrupted(machine: ParsedMachine) -> bool:
         return True
     health = machine.health or machine.legacy_health
     return health is None or health.ready_condition.status is not Ready.TRUE
+
+
+def _uid(row: rows.ParsedPool) -> str:
+    return row.uid

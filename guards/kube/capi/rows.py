@@ -1,24 +1,18 @@
 """Parse the objects that make up a pool of machines into rows: small records with only the fields that rules need.
 
 Each row represents one object, and `assemble_snapshot` joins the rows. A parser takes the object and its API version,
-and raises Malformed if a field is invalid.
+and raises Malformed if a field is invalid. The `_path` functions locate the fields that Cluster API moved between
+v1beta1 and v1beta2. All but `status_path` are for a MachineDeployment.
 """
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Strategy
+from guards.kube.capi.conditions import CONDITIONS_PATH, scaling_blocked_reason
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
-from guards.kube.capi.paths import (
-    deletion_order_path,
-    deployment_strategy_path,
-    min_ready_path,
-    rollout_after_path,
-    status_path,
-)
-from guards.kube.capi.scaling import scaling_blocked_reason
 from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
 from guards.kube.capi.topology import topology_name
 from guards.kube.capi.updates import read_source_machine_set_names
@@ -106,9 +100,9 @@ def parse_deployment(deployment: Object, version: str) -> ParsedPool:
         paused=row.paused or get_bool(deployment, "spec", "paused"),
         template=parse_machine_template(deployment),
         rollout_after=get_time(deployment, *rollout_after_path(version)),
-        min_ready_duration=get_duration(deployment, *min_ready_path(version)) or timedelta(0),
+        min_ready_duration=get_duration(deployment, *_min_ready_path(version)) or timedelta(0),
         has_readiness_gates=bool(get_list(deployment, "spec", "template", "spec", "readinessGates")),
-        deletion_order=get_str(deployment, *deletion_order_path(version)),
+        deletion_order=get_str(deployment, *_deletion_order_path(version)),
         skipped_preflight_checks=parse_skipped_checks(deployment),
         topology_name=topology_name(deployment),
         blocked_reason=scaling_blocked_reason(deployment, version),
@@ -191,3 +185,28 @@ def parse_strategy(item: Object, *root: str) -> Strategy:
 
 def has_paused_annotation(item: Object) -> bool:
     return get_annotation(item, PAUSED_ANNOTATION) is not None
+
+
+def status_path(version: str) -> tuple[str, ...]:
+    """Return the path of the v1beta2-style status fields, which v1beta1 nests under `status.v1beta2`."""
+    return CONDITIONS_PATH[version][:-1]
+
+
+def deployment_strategy_path(version: str) -> tuple[str, ...]:
+    return ("spec", "rollout", "strategy") if version == "v1beta2" else ("spec", "strategy")
+
+
+def rollout_after_path(version: str) -> tuple[str, ...]:
+    return ("spec", "rollout", "after") if version == "v1beta2" else ("spec", "rolloutAfter")
+
+
+def _deletion_order_path(version: str) -> tuple[str, ...]:
+    if version == "v1beta2":
+        return ("spec", "deletion", "order")
+    return ("spec", "strategy", "rollingUpdate", "deletePolicy")
+
+
+def _min_ready_path(version: str) -> tuple[str, ...]:
+    if version == "v1beta2":
+        return ("spec", "template", "spec", "minReadySeconds")
+    return ("spec", "minReadySeconds")

@@ -1,4 +1,4 @@
-"""Read what a deleting Machine waits for.
+"""Read what a deleting Machine waits for, and after how long Cluster API gives up its drain.
 
 Cluster API deletes a Machine in stages: pre-drain hooks, the drain, the detachment of volumes, pre-terminate hooks, and
 then the infrastructure and bootstrap objects. The reason of the Deleting condition names the current stage. These hooks
@@ -6,12 +6,13 @@ are Cluster API's own: annotations that hold the deletion until their owner remo
 """
 
 import re
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from guards.core.model import Teardown
 from guards.kube.capi.conditions import Condition
-from guards.kube.capi.references import parse_reference
-from guards.kube.fields import get_metadata_map, get_str, get_time
+from guards.kube.capi.health_checks import parse_go_duration
+from guards.kube.capi.templates import parse_reference
+from guards.kube.fields import get_duration, get_metadata_map, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.values import Ready
 
@@ -24,6 +25,8 @@ _STAGES = ("waitForPreDrainHook", "nodeDrain", "waitForNodeVolumeDetach", "waitF
 """The stages whose start time is recorded in `status.deletion`."""
 _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*)*")
 """A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
+
+MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
 
 def read_teardown(machine: Object, deleting: Condition) -> Teardown:
@@ -51,3 +54,17 @@ def _blocking_hooks(machine: Object, reason: str) -> tuple[str, ...]:
     if reason not in _HOOK_PREFIXES:
         return ()
     return tuple(sorted(key for key in annotations if key.startswith(_HOOK_PREFIXES[reason])))
+
+
+def read_drain_timeout(item: Object, version: str, spec: tuple[str, ...] = MACHINE_SPEC_PATH) -> timedelta | None:
+    """Return a Machine spec's node drain timeout, or None if it is absent or 0. Raises Malformed.
+
+    `spec` is the path to the Machine spec within `item`. The default is the path in a MachineDeployment.
+    """
+    if version == "v1beta2":
+        return get_duration(item, *spec, "deletion", "nodeDrainTimeoutSeconds") or None
+    path = (*spec, "nodeDrainTimeout")
+    duration = get_str(item, *path)
+    if not duration:
+        return None
+    return parse_go_duration(item, duration, path) or None

@@ -1,7 +1,8 @@
-"""Compare the template fields whose difference makes Cluster API replace a machine.
+"""Compare the template fields and references whose difference makes Cluster API replace a machine.
 
 The comparison follows Cluster API's `MachineTemplateUpToDate`: a MachineSet is outdated if its template (`actual`)
-differs from that of its MachineDeployment (`desired`). Referenced templates are compared by name, not by content.
+differs from that of its MachineDeployment (`desired`). Referenced templates are not compared by content: Cluster API
+treats two references as equal if their group, kind and name match.
 """
 
 from collections.abc import Iterator
@@ -9,13 +10,19 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.kube.capi.fingerprints import hash_json
-from guards.kube.capi.references import describe_mismatch, parse_reference
 from guards.kube.fields import get_annotation, get_field, get_str
 from guards.kube.ports import Object
 from guards.shared.values import Reference
 
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
+
+_SPEC_PATH = ("spec", "template", "spec")
+_VERSION_PATH = (*_SPEC_PATH, "version")
+_FAILURE_DOMAIN_PATH = (*_SPEC_PATH, "failureDomain")
+_BOOTSTRAP_PATH = (*_SPEC_PATH, "bootstrap", "configRef")
+_DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
+_INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
 def read_source_template(infrastructure_machine: Object) -> Reference | None:
@@ -44,14 +51,6 @@ class MachineTemplate:
     """
     infrastructure_ref: Reference
     failure_domain: str
-
-
-_SPEC_PATH = ("spec", "template", "spec")
-_VERSION_PATH = (*_SPEC_PATH, "version")
-_FAILURE_DOMAIN_PATH = (*_SPEC_PATH, "failureDomain")
-_BOOTSTRAP_PATH = (*_SPEC_PATH, "bootstrap", "configRef")
-_DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
-_INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
 
 
 def parse_machine_template(owner: Object) -> MachineTemplate:
@@ -120,3 +119,24 @@ def _format_secret_name(name: str | None) -> str:
     if name is None:
         return "absent"
     return name or '""'
+
+
+def parse_reference(item: Object, *path: str) -> Reference:
+    """Parse a ContractVersionedObjectReference (`apiGroup`) or an ObjectReference (`apiVersion`)."""
+    group, _, version = get_str(item, *path, "apiVersion").rpartition("/")
+    return Reference(
+        group=get_str(item, *path, "apiGroup") or group,
+        kind=get_str(item, *path, "kind"),
+        name=get_str(item, *path, "name"),
+        api_version=version,
+    )
+
+
+def describe_mismatch(actual: Reference, desired: Reference) -> str:
+    """Describe two differing references, as in `MetalMachineTemplate a, wanted MetalMachineTemplate b`.
+
+    The API groups are included if nothing else differs.
+    """
+    if (actual.kind, actual.name) != (desired.kind, desired.name):
+        return f"{actual}, wanted {desired}"
+    return f"{actual.kind_and_group} {actual.name}, wanted {desired.kind_and_group} {desired.name}"

@@ -10,8 +10,7 @@ Source: exp/topology/desiredstate in Cluster API.
 from collections.abc import Iterator
 
 from guards.core.model import Ready, Topology
-from guards.kube.capi.condition_messages import flatten_message
-from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, get_condition
+from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, flatten_message, get_condition
 from guards.kube.fields import get_annotation, get_dict, get_int, get_label, get_list, get_str, get_str_dict
 from guards.kube.ports import Object
 

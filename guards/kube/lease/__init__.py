@@ -1,1 +1,4 @@
-"""The Lease that locks a Cluster for one run and persists the run's state."""
+"""The Lease that locks a Cluster for one run and persists the run's state.
+
+Start at `lock`. `annotations` has the stored state, and `requests` the part of it that is written without the lock.
+"""

@@ -1,31 +1,41 @@
-"""The annotations in which a Cluster's Lease stores the state of its runs, and the validation of their JSON.
+"""Parse and serialize the annotations in which a Cluster's Lease stores the state of its runs.
 
-budget         the finished reboots and deletes, which count against `maxRemediations`
-intent         those that are recorded, but not finished yet
-outcome        the result of the last run
-progress       the RunState, from which a restarted pod continues
-pace           how long replacements have taken, for estimates
-last-copies    the machines that may have the last copy of some data
-request        what the last run was asked to do
+    budget         the finished reboots and deletes, which count against `maxRemediations`
+    intent         those that are recorded, but not finished yet
+    outcome        the result of the last run
+    progress       the RunState, from which a restarted pod continues
+    pace           how long replacements have taken, for estimates
+    last-copies    the machines that may have the last copy of some data
+    request        what the last run was asked to do
+
+Unreadable data raises Malformed, and does not count as empty: a run that had forgotten a reboot could repeat it.
+
+The state grows with the cluster. If it does not fit, the run state loses its per-machine details. The replacement
+durations are added last, and only if there is still room.
 """
 
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import fields, is_dataclass
+from dataclasses import fields, is_dataclass, replace
 from datetime import datetime
 from functools import cache
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
+from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
+from guards.core.request_record import RequestRecord
+from guards.core.run_state import RunState
+from guards.exits import Exit
+from guards.kube import legacy
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_annotation
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
 PREFIX = "capi-rollout/"
-BUDGET_KEY = f"{PREFIX}budget"
-INTENT_KEY = f"{PREFIX}intent"
+_BUDGET_KEY = f"{PREFIX}budget"
+_INTENT_KEY = f"{PREFIX}intent"
 OUTCOME_KEY = f"{PREFIX}outcome"
 PROGRESS_KEY = f"{PREFIX}progress"
 PACE_KEY = f"{PREFIX}pace"
@@ -35,30 +45,121 @@ REQUEST_KEY = f"{PREFIX}request"
 _PLAUSIBLE_YEARS = range(2000, 3000)
 """A stored timestamp outside these years counts as corrupt."""
 
+MAX_STATE_BYTES = 64 * 1024
+"""The size limit in bytes of all state annotations together.
+
+The API server rejects more than 256 KiB of annotations.
+"""
+MAX_ACTIONS_WITH_EVIDENCE = 10
+"""The number of most recent remediation actions that are stored with their evidence.
+
+Older ones are stored without it.
+"""
+MAX_NOTIFICATION_IDS = 100
+"""How many IDs of sent notifications are kept when the run state must be shrunk to fit into the Lease.
+
+A notification whose ID was dropped may be sent again.
+"""
+
+
+def parse_lease_state(lease: Object) -> LeaseState:
+    """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
+    remediations = _load_remediations(lease)
+    progress: dict[str, Any] = load_annotation(lease, PROGRESS_KEY, dict[str, Any]) or {}
+    return LeaseState(
+        remediations=remediations,
+        last_run=_load_last_run(lease),
+        saved_by_run_uid=_progress_field(lease, progress, "run"),
+        saved_by_step=_progress_field(lease, progress, "step"),
+        run_state=_parse_run_state(lease, progress),
+        durations_by_pool=_load_durations(lease),
+        last_copy_names=frozenset(load_annotation(lease, LAST_COPIES_KEY, list[str]) or ()),
+    )
+
+
+def parse_request_record(lease: Object) -> RequestRecord:
+    """Parse the record of what the last run was asked to do. Raises Malformed."""
+    return load_annotation(lease, REQUEST_KEY, RequestRecord) or RequestRecord()
+
+
+def _load_remediations(lease: Object) -> tuple[RemediationRecord, ...]:
+    """Return all recorded reboots and deletes, finished or not, oldest first."""
+    unfinished = load_annotation(lease, _INTENT_KEY, tuple[RemediationRecord, ...]) or ()
+    finished = load_annotation(lease, _BUDGET_KEY, tuple[RemediationRecord, ...]) or ()
+    records = (*finished, *unfinished)
+    _require_unique(lease, _INTENT_KEY, unfinished)
+    _require_unique(lease, _BUDGET_KEY, records)
+    return tuple(sorted(records, key=lambda record: record.recorded_at))
+
+
+def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, ...]) -> None:
+    """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
+
+    Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
+    """
+    actions = [(record.machine_uid, record.action) for record in records if not record.is_refused_reboot]
+    for record in records:
+        if actions.count((record.machine_uid, record.action)) > 1:
+            raise _annotation_error(lease, key, f"two {record.action} actions on Machine {record.machine_name}")
+
+
+def _load_last_run(lease: Object) -> LastRun | None:
+    """Parse the result of the last run, converting the formats of earlier releases. None if there is none."""
+    last_run: LastRun | None = load_annotation(lease, OUTCOME_KEY, LastRun)
+    if last_run is None:
+        return None
+    if last_run.exit is not None and last_run.exit not in set(Exit):
+        raise _annotation_error(lease, OUTCOME_KEY, f"exit: {last_run.exit} is not an exit code of a run")
+    return legacy.convert_last_run(last_run, json.loads(get_annotation(lease, OUTCOME_KEY) or ""))
+
+
+def _progress_field(lease: Object, progress: Mapping[str, Any], key: str) -> str:
+    value = progress.get(key, "")
+    if not isinstance(value, str):
+        raise _annotation_error(lease, PROGRESS_KEY, f"{key}: is {value!r:.40}, expected text")
+    return value
+
+
+def _parse_run_state(lease: Object, progress: Mapping[str, Any]) -> RunState | None:
+    """Parse the RunState in the progress annotation, converting the formats of earlier releases."""
+    if not progress:
+        return None
+    converted = legacy.convert_run_state(progress.get("memory"))
+    run_state: RunState = _validate_json(lease, PROGRESS_KEY, RunState, json.dumps(converted))
+    return run_state
+
+
+def _load_durations(lease: Object) -> dict[str, ReplacementDurations]:
+    """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
+    try:
+        return load_annotation(lease, PACE_KEY, dict[str, ReplacementDurations]) or {}
+    except Malformed:
+        return {}
+
 
 @cache
-def type_adapter(schema: Any) -> TypeAdapter[Any]:
+def _type_adapter(schema: Any) -> TypeAdapter[Any]:
     return TypeAdapter(schema)
 
 
 def load_annotation(lease: Object, key: str, schema: Any) -> Any:
     """Parse an annotation as the type `schema`, or return None if the Lease does not have it."""
     text = get_annotation(lease, key)
-    return None if text is None else validate_json(lease, key, schema, text)
+    return None if text is None else _validate_json(lease, key, schema, text)
 
 
-def validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
+def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
     """Strictly validate JSON text from the annotation `key`. Raise Malformed with the first error."""
     try:
-        value = type_adapter(schema).validate_json(text, strict=True)
+        value = _type_adapter(schema).validate_json(text, strict=True)
     except ValidationError as error:
         problem = error.errors()[0]
         location = ".".join(str(part) for part in problem["loc"]) or "all of it"
-        raise annotation_error(lease, key, f"{location}: {problem['msg']}") from error
+        raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
 
     timestamp_error = next(_timestamp_errors(value, json.loads(text)), None)
     if timestamp_error:
-        raise annotation_error(lease, key, timestamp_error)
+        raise _annotation_error(lease, key, timestamp_error)
     return value
 
 
@@ -84,7 +185,7 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
                 yield from _timestamp_errors(getattr(value, field.name), raw[stored_key(field)])
 
 
-def annotation_error(lease: Object, key: str, problem: str) -> Malformed:
+def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:
     """Return the error for an unreadable annotation, with advice on whether it may be removed or must be restored."""
     name = lease["metadata"]["name"]
     kubectl = f"kubectl -n {lease['metadata']['namespace']}"
@@ -102,3 +203,103 @@ def annotation_error(lease: Object, key: str, problem: str) -> Malformed:
     else:
         advice = f"it holds the remediation history and must be kept: {restore}"
     return Malformed(f"{describe_object(lease)}: annotation {key} cannot be read ({problem}); {advice}")
+
+
+def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
+    """Return the Lease annotations that store this state, within `MAX_STATE_BYTES` however large the cluster is.
+
+    A value of None means that the annotation must be removed.
+    """
+    annotations = _essential_annotations(lease_state)
+    if _size(annotations) > MAX_STATE_BYTES and lease_state.run_state is not None:
+        reduced_state = drop_machine_details(lease_state.run_state)
+        annotations = _essential_annotations(replace(lease_state, run_state=reduced_state))
+
+    annotations[PACE_KEY] = _dump_unless_empty(dict[str, ReplacementDurations], lease_state.durations_by_pool)
+    if _size(annotations) > MAX_STATE_BYTES:
+        annotations[PACE_KEY] = None  # the estimates never displace other state
+    return annotations
+
+
+def request_annotation(record: RequestRecord) -> dict[str, str]:
+    return {REQUEST_KEY: _type_adapter(RequestRecord).dump_json(record, by_alias=True, exclude_defaults=True).decode()}
+
+
+def fits_in_lease(lease_state: LeaseState) -> bool:
+    """Return whether the whole state fits within the size limit for the Lease's annotations.
+
+    If it does not, the run's progress is stored without the details of each machine.
+    """
+    return _size(_essential_annotations(lease_state)) <= MAX_STATE_BYTES
+
+
+def drop_machine_details(run_state: RunState) -> RunState:
+    """Return the run state without its per-machine details, so that it fits into the Lease.
+
+    A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
+    machines were healthy before an outage, so unreachable machines count against the unavailability budget.
+    """
+    freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.freed_hosts.items()}
+    latest_notifications = list(run_state.notification_delivery.items())[-MAX_NOTIFICATION_IDS:]
+    return replace(
+        run_state,
+        has_lost_state=True,  # tells the next pod that details are missing
+        # Drop the history of each machine, and the time of the last poll that found no outage.
+        unavailable_uids=frozenset(),
+        last_reachable_at=None,
+        milestones={},
+        down_since={},
+        downtimes={},
+        initially_down_uids=frozenset(),
+        talos_unreachable_since={},
+        initially_starting_uids=frozenset(),
+        # Drop the history of each pool.
+        pinned_pools={},
+        attempts_by_pool={},
+        initial_replicas_by_pool={},
+        # Shorten the rest.
+        freed_hosts=freed_hosts,
+        waits=run_state.waits[:1],  # one is enough to show that the run is waiting
+        broken_workloads=dict(list(run_state.broken_workloads.items())[:1]),
+        notification_delivery=dict(latest_notifications),
+    )
+
+
+def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
+    """Serialize all state except the replacement durations, which are stored only if there is room."""
+    finished = tuple(record for record in lease_state.remediations if not record.is_unconfirmed)
+    unfinished = tuple(record for record in lease_state.remediations if record.is_unconfirmed)
+
+    # To save space, only the latest records keep their evidence.
+    without_evidence = tuple(replace(record, evidence="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
+    finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
+
+    return {
+        _BUDGET_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], finished),
+        _INTENT_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], unfinished),
+        OUTCOME_KEY: _dump_unless_empty(LastRun, lease_state.last_run),
+        PROGRESS_KEY: _dump_progress(lease_state),
+        LAST_COPIES_KEY: _dump_unless_empty(list[str], sorted(lease_state.last_copy_names)),
+    }
+
+
+def _dump_progress(lease_state: LeaseState) -> str | None:
+    if lease_state.run_state is None:
+        return None
+    run_state_json = _type_adapter(RunState).dump_json(lease_state.run_state, by_alias=True, exclude_defaults=True)
+    progress = {
+        "run": lease_state.saved_by_run_uid,
+        "step": lease_state.saved_by_step,
+        "memory": json.loads(run_state_json),
+    }
+    return json.dumps(progress)
+
+
+def _dump_unless_empty(schema: Any, value: Any) -> str | None:
+    if not value:
+        return None
+    return str(_type_adapter(schema).dump_json(value, by_alias=True).decode())
+
+
+def _size(annotations: Mapping[str, str | None]) -> int:
+    return sum(len(key) + len(value.encode()) for key, value in annotations.items() if value is not None)

@@ -6,10 +6,8 @@ from datetime import UTC, timedelta
 from guards.core.lease_state import LastRun, LeaseState
 from guards.kube.access import LEASE
 from guards.kube.fields import get_dict, get_int
-from guards.kube.lease.annotations import OUTCOME_KEY, REQUEST_KEY
-from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.annotations import OUTCOME_KEY, REQUEST_KEY, encode_lease_state, parse_lease_state
 from guards.kube.lease.holder import HolderIdentity
-from guards.kube.lease.parsing import parse_lease_state
 from guards.kube.ports import Clock, Object
 
 LEASE_DURATION = timedelta(seconds=60)

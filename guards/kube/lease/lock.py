@@ -8,19 +8,23 @@ the Argo controller's memory, and does not stop a leftover pod of an earlier run
 
 A run consists of several pods. Each pod that needs the lock calls `acquire`, and then `write` to renew the Lease and
 store state. `confirm_unchanged` rereads the Lease before an action, and `release` frees it at the end of the run.
+
+A run must not get back a Lease that it has lost, because it cannot know what happened meanwhile. It must also not take
+a Lease that a pod of another run is still renewing.
 """
 
 from datetime import datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
+from guards.core.request_record import is_request_of_run
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.fields import get_str, get_time
 from guards.kube.lease import bodies
+from guards.kube.lease.annotations import parse_lease_state, parse_request_record
+from guards.kube.lease.bodies import LEASE_DURATION
 from guards.kube.lease.holder import HolderIdentity, read_holder, still_held_reason
-from guards.kube.lease.parsing import parse_lease_state
-from guards.kube.lease.takeover import TakeoverTimer, was_held_by, was_recreated
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -62,7 +66,7 @@ class LeaseLock:
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self.renewed_at: datetime | None = None
         """When an earlier pod of this run last renewed the Lease. None unless this pod has resumed from one."""
-        self._takeover_timer = TakeoverTimer()
+        self._takeover_timer = _TakeoverTimer()
 
     @property
     def is_held(self) -> bool:
@@ -90,7 +94,7 @@ class LeaseLock:
                 body = bodies.for_creation(self._namespace, self._name, self.holder_identity, self._clock)
                 self._adopt(self._cluster.create(LEASE, self._namespace, body))
                 return None
-            if lease is None or (not first_pod and was_recreated(lease, self.holder_identity)):
+            if lease is None or (not first_pod and _was_recreated(lease, self.holder_identity)):
                 return self._mark_lost("was deleted, along with the remediation history")
             return self._acquire_existing(lease)
         except Conflict:
@@ -105,7 +109,7 @@ class LeaseLock:
             return None
 
         self.previous_state = parse_lease_state(lease)
-        if was_held_by(self.previous_state, self.holder_identity):  # this run had the Lease, and has lost it
+        if _was_held_by(self.previous_state, self.holder_identity):  # this run had the Lease, and has lost it
             return self._mark_lost(f"is no longer held by this run (holder: {holder or 'none'})")
 
         if holder:
@@ -234,3 +238,40 @@ class LeaseLock:
         """Record that this run has lost the Lease permanently, and return the reason."""
         self.lost_reason = f"Lease {self._name} {what_happened}"
         return self.lost_reason
+
+
+def _was_recreated(lease: Object, run: HolderIdentity) -> bool:
+    """Return whether somebody has replaced the Lease with a blank one since the run's first pod.
+
+    Every run leaves a holder or stored state. The only valid Lease with neither is the one that this run's preflight
+    has created to record its request.
+    """
+    if read_holder(lease) or parse_lease_state(lease) != LeaseState():
+        return False
+    if get_str(lease, "spec", "renewTime"):  # preflight does not set it
+        return True
+    return not is_request_of_run(parse_request_record(lease), run.uid)
+
+
+def _was_held_by(lease_state: LeaseState, run: HolderIdentity) -> bool:
+    """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
+    run_uids = {remediation.run_uid for remediation in lease_state.remediations}
+    run_uids.add(lease_state.saved_by_run_uid)
+    if lease_state.last_run:
+        run_uids.add(lease_state.last_run.run_uid)
+    return run.uid in run_uids
+
+
+class _TakeoverTimer:
+    """Counts down `LEASE_DURATION`, and starts again whenever the Lease changes."""
+
+    def __init__(self) -> None:
+        self._version = ""
+        self._unchanged_since = datetime.min
+
+    def observe(self, version: str, now: datetime) -> timedelta:
+        """Note the Lease's resourceVersion, and return the time left."""
+        if self._version != version:
+            self._version = version
+            self._unchanged_since = now
+        return self._unchanged_since + LEASE_DURATION - now

@@ -16,10 +16,8 @@ from guards.core.request_record import RequestRecord
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.fields import get_dict
-from guards.kube.lease.annotations import LAST_COPIES_KEY, load_annotation
-from guards.kube.lease.encoding import request_annotation
+from guards.kube.lease.annotations import LAST_COPIES_KEY, load_annotation, parse_request_record, request_annotation
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.lease.parsing import parse_request_record
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name

@@ -22,8 +22,8 @@ from guards.probes.bare_metal import metal3, sidero
 from guards.probes.bare_metal.rebootable import allow_rebootable_hosts
 from guards.probes.bare_metal.sidero_servers import BOOT_SERVICE_SELECTOR, boot_service_nodes
 from guards.probes.context import ProbeContext
-from guards.shared.remedies import inspection_remedy, safe_remedy
-from guards.shared.text import printable
+from guards.shared.messages.remedies import inspection_remedy, safe_remedy
+from guards.shared.messages.text import printable
 
 _Provider = tuple[str, str]
 """An infrastructure provider, identified by the API group and kind of its machine templates."""

@@ -34,7 +34,7 @@ from guards.parameters import Scope
 from guards.probes.bare_metal.consumers import make_host_claim, namespaced_name, owner_machine_name, wants_host
 from guards.probes.context import ProbeContext
 from guards.shared.labels import meets_host_requirement
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.values import Ready, Reference
 
 _MAX_REASON_CHARS = 60

@@ -21,7 +21,7 @@ from guards.kube.ports import Object
 from guards.probes.bare_metal.consumers import make_host_claim, namespaced_name, owner_machine_name, wants_host
 from guards.probes.bare_metal.sidero_servers import has_power_management
 from guards.probes.context import ProbeContext
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 T = TypeVar("T")
 _NamespacedName = tuple[str, str]

@@ -30,8 +30,8 @@ from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.kube.argo.backstop import list_unfinished_runs
 from guards.kube.argo.triggered import build_run_workflow
-from guards.kube.argo.unfinished import list_unfinished_runs
 from guards.kube.capi.health_checks import ParsedHealthCheck
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Conflict, KubeError, NotFound
@@ -42,7 +42,7 @@ from guards.parameters import KNOBS, Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
-from guards.shared import sentences
+from guards.shared.messages import sentences
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from guards.subcommand_parameters import BackstopParameters
 

@@ -13,7 +13,7 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
 from guards.kube.argo.triggered import build_triggered_run
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
 from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
 from guards.kube.lease.lock import UnreadableLease
@@ -21,7 +21,7 @@ from guards.kube.lease.requests import read_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters
 

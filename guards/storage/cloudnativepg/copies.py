@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, PostgresState
 from guards.storage.cloudnativepg.objects import read_state

@@ -4,8 +4,8 @@ CloudNativePG runs PostgreSQL as a Cluster of *instances*, each with its own vol
 every such Cluster has all its instances Ready, or is hibernated (stopped on purpose).
 """
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, ObjectCheck
-from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile

@@ -20,7 +20,7 @@ from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.errors import Conflict, NotFound
 from guards.kube.fields import get_time, require_str
 from guards.kube.ports import Object
-from guards.shared.remedies import Remedy, Risk, inspection_remedy
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy
 from guards.storage.capacity import Capacity
 from guards.storage.cloudnativepg import rules
 from guards.storage.cloudnativepg.model import Cluster, InstanceObject, PostgresState, RecordedInstance

@@ -11,7 +11,7 @@ from datetime import timedelta
 from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
 from guards.checks.linstor.state import LinstorState, Replica, Volume
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX
-from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.storage.copies import NodeHold
 
 TIME_TO_CONNECT = timedelta(minutes=5)

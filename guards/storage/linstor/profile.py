@@ -4,8 +4,8 @@ Piraeus and LINSTOR rebuild lost replicas by themselves, so a run needs only rea
 through the API server's service proxy.
 """
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
-from guards.shared.hooks import Phase
 from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, STORAGE_CLASS_ACCESS, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile

@@ -20,8 +20,8 @@ from datetime import timedelta
 
 from guards.checks.linstor.state import LinstorState, Node, Replica, Satellite, Volume
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
-from guards.shared.resources import LINSTOR_SATELLITES
+from guards.shared.messages.cli_hints import LINSTOR_SATELLITES
+from guards.shared.messages.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.copies import NodeHold
 from guards.storage.linstor.holds import inspect_replicas_remedy, move_data_remedy, replica_count_remedy

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from guards.checks.linstor.reading import read_state
 from guards.checks.linstor.state import LinstorState, Node, Replica, Volume
-from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
-from guards.shared.resources import LINSTOR_SATELLITES
+from guards.shared.messages.cli_hints import LINSTOR_SATELLITES
+from guards.shared.messages.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.storage.capacity import Capacity
 from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord
 

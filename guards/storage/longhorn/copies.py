@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden
-from guards.shared.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.copies import NodeHold, ReplicaShortage, StorageReport
 from guards.storage.longhorn.changes import kubectl_command, merge_patch_command

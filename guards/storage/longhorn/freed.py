@@ -7,7 +7,7 @@ the permit, so the replicas are counted again before the host is rebooted to be 
 from collections.abc import Iterator
 
 from guards.kube.api.client import Client
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.longhorn import copies

@@ -6,8 +6,8 @@ every Node. Write access is needed only with `disks: wiped`, to remove the erase
 
 from collections.abc import Iterator
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, ObjectCheck
-from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile

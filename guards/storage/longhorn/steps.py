@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 
 from guards.kube.access import ANY_LABELS
-from guards.shared.remedies import Remedy, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.storage.capacity import Capacity
 from guards.storage.longhorn.changes import Change, Delete, json_patch_test_op, kubectl_command
 from guards.storage.longhorn.kept import require_disks_recovered

@@ -20,7 +20,7 @@ if both Longhorn and Kubernetes say that the Kubernetes Node was deleted. A disk
 from collections.abc import Iterable
 
 from guards.kube.ports import Object
-from guards.shared.remedies import Remedy, inspection_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import (
     Change,

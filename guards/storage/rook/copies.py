@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from guards.kube.access import ANY_LABELS, Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from guards.shared.remedies import inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.copies import NodeHold, ReplicaShortage, StorageReport
 from guards.storage.rook import setup

@@ -16,7 +16,7 @@ from guards.kube.access import ANY_LABELS
 from guards.kube.api.client import Client
 from guards.kube.fields import get_time
 from guards.kube.ports import Object
-from guards.shared.remedies import inspection_remedy
+from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.rook import copies

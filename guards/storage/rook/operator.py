@@ -13,7 +13,7 @@ from urllib.parse import quote
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.storage.steps import StepContext, StorageAction
 from guards.storage.volumes import POD
 

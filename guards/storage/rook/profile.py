@@ -3,8 +3,8 @@
 import json
 from collections.abc import Iterator
 
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, ObjectCheck
-from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile

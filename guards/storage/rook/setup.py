@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.storage.rook.objects import TOOLBOX_SELECTOR, CephDaemon, CephHealth, ceph_command
 
 

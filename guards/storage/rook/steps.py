@@ -20,7 +20,7 @@ from pydantic import TypeAdapter, ValidationError
 from guards.kube.access import ANY_LABELS
 from guards.kube.fields import get_metadata_map, get_str
 from guards.kube.ports import Object
-from guards.shared.resources import CEPH_CLUSTERS
+from guards.shared.messages.cli_hints import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.rook import noout, operator, purge, successor

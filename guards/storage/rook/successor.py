@@ -8,8 +8,8 @@ the old machine.
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from guards.shared.remedies import Remedy, Step, inspection_remedy, safe_remedy
-from guards.shared.resources import CEPH_CLUSTERS
+from guards.shared.messages.cli_hints import CEPH_CLUSTERS
+from guards.shared.messages.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.storage.capacity import Capacity
 from guards.storage.rook.evidence import Osd, OsdMap, format_osds
 from guards.storage.rook.objects import HOSTNAME_LABEL, OSD_SELECTOR, OsdDeployment, RecordedOsds, ceph_command

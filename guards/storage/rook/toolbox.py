@@ -11,7 +11,7 @@ from typing import Any
 
 from guards.kube.api.clock import monotonic_seconds
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.storage.rook.objects import TOOLBOX_SELECTOR, ceph_command
 from guards.storage.rook.pod_exec import CommandResult, Container, exec_in_container
 from guards.storage.rook.setup import missing_toolbox_obstacle

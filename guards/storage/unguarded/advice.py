@@ -12,9 +12,9 @@ the proposed line would apply to. A question about a whole storage system has no
 import json
 import shlex
 
-from guards.shared.remedies import Remedy, Risk, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
+from guards.shared.messages.text import printable
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
-from guards.shared.text import printable
 from guards.storage.unguarded.drivers import DataLocation, Replicas
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector

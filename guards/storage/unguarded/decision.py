@@ -20,8 +20,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from guards.shared.preconditions import is_waived
-from guards.shared.storage import StorageKind
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.storage import Data, StorageKind, VolumeDeclaration
 from guards.storage.unguarded.drivers import (
     NFS_IN_CLUSTER,
     CephLocations,

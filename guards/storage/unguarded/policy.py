@@ -5,10 +5,9 @@ from typing import NamedTuple
 
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode_checks
+from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import Probe, is_waived, parse_probes
-from guards.shared.rules import RuleId
-from guards.shared.storage import StorageEntry, parse_storage
-from guards.shared.volumes import VolumeDeclaration, parse_volumes
+from guards.shared.storage import StorageEntry, VolumeDeclaration, parse_storage, parse_volumes
 from guards.storage.unguarded.drivers import system_name
 
 UNGUARDED_RULE: RuleId = "unguarded-volume"

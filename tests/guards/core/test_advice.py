@@ -10,14 +10,12 @@ from guards.core.lease_state import MAX_CAUSES_BYTES, LastRun, LeaseState, with_
 from guards.core.rollout.messages.notifications import result_message
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.exits import Exit
-from guards.kube.argo.failures import parse_failure_message
-from guards.kube.lease.annotations import OUTCOME_KEY
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.argo.run_result import parse_failure_message
+from guards.kube.lease.annotations import OUTCOME_KEY, encode_lease_state, parse_lease_state
 from guards.output.event_log import encode_event
 from guards.parameters import Notify
 from guards.runner.receivers import build_request
-from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy, suggest_rerun
+from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy, suggest_rerun
 from tests.support.core.builders import NOON, parameters
 
 LOOK, AGAIN = safe_remedy("repair w-1", "«look»"), suggest_rerun("«submit»")

@@ -7,7 +7,7 @@ from typing import get_args
 from guards import core
 from guards.core.rollout.poll_delay import SUSTAINED_CONDITIONS
 from guards.core.rollout.tracking.debounce import SustainedCondition
-from guards.shared.rules import RULES, RuleId, RuleTraits, look_up_rule
+from guards.shared.messages.rules import RULES, RuleId, RuleTraits, look_up_rule
 
 
 def test_every_rule_id_is_documented() -> None:

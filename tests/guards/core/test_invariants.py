@@ -10,8 +10,8 @@ import pytest
 
 from guards.core.invariants.check import find_permit_violations
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
+from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.check_specs import encode_checks
-from guards.shared.strict import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import (

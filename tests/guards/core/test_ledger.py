@@ -21,8 +21,7 @@ from guards.core.lease_state import (
 )
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from tests.support.core.builders import NOON, WORKERS, down, old, parameters, pool, snapshot
 
 ACT = RemediationRecord(

@@ -10,7 +10,7 @@ from guards.core.undone import describe_unfinished_steps, with_unfinished_steps
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.parameters import Scope
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 from tests.support.core.builders import parameters
 from tests.support.gate.builders import opened, vacant
 from tests.support.hooks.polls import hooks

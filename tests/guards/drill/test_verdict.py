@@ -10,14 +10,14 @@ import pytest
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines
 from guards.drill.verdict import run_verdict
 from guards.exits import Exit
-from guards.kube.argo.hook_pods import describe_unscheduled_hook
+from guards.kube.argo.hooks import describe_unscheduled_hook
+from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods
-from guards.kube.argo.workflow import derive_run_result
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters
-from guards.shared.hooks import encode_hook_inputs
-from guards.shared.trials import Trial, TrialMethod, encode_trials
+from guards.shared.argo.hooks import encode_hook_inputs
+from guards.shared.argo.trials import Trial, TrialMethod, encode_trials
 from guards.subcommand_parameters import VerdictParameters
 from workflows.drills.workflow import read_drill_rows
 

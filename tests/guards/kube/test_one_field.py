@@ -9,7 +9,7 @@ import pytest
 from guards.core.model import Ready
 from guards.kube import fields
 from guards.kube.capi.conditions import MISSING_CONDITION, Condition, get_condition
-from guards.kube.capi.references import describe_mismatch, parse_reference
+from guards.kube.capi.templates import describe_mismatch, parse_reference
 from guards.kube.errors import Malformed
 from guards.shared.values import Reference
 

@@ -6,7 +6,7 @@ from itertools import combinations
 import pytest
 
 from guards.kube.access import MACHINE
-from guards.kube.api import changes
+from guards.kube.api import watch
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.rate_limit import RateLimiter
@@ -32,7 +32,7 @@ def server() -> Iterator[Served]:
 def test_constant_changes_cause_at_most_two_reads_per_second(
     server: Served, time: FakeTime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(changes, "COALESCE_SECONDS", 0)
+    monkeypatch.setattr(watch, "COALESCE_SECONDS", 0)
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))
     looks, changed = [], eye.polled_kinds
@@ -59,7 +59,7 @@ def test_first_watch_event_after_startup_is_not_delayed_by_the_rate_limiter(serv
     client.watch((), "default", "")
     client._changed_kinds.mark(MACHINE)
     assert client.wait(30) == {MACHINE}
-    assert time.slept == [changes.COALESCE_SECONDS], "for the rest of the burst alone"
+    assert time.slept == [watch.COALESCE_SECONDS], "for the rest of the burst alone"
     client.close()
 
 

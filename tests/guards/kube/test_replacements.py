@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.kube.errors import Malformed
-from guards.kube.replacements import format_timestamp, parse_replacement_records, serialize_replacement_records
+from guards.kube.permits import format_timestamp, parse_replacement_records, serialize_replacement_records
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
 

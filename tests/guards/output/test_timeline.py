@@ -18,8 +18,8 @@ from hypothesis import strategies as st
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
+from guards.kube.argo.history import NO_TIMELINE_NOTE, format_attempt_logs
 from guards.kube.argo.nodes import list_argo_nodes
-from guards.kube.argo.timelines import NO_TIMELINE_NOTE, format_attempt_logs
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Object
 from guards.output.journal import Journal

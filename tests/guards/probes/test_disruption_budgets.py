@@ -15,7 +15,7 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
 from guards.probes.context import ProbeContext, ProbeTools
-from guards.shared.sentences import format_with_remedies
+from guards.shared.messages.sentences import format_with_remedies
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KUBECONFIGS, TOKEN, Source
 from tests.support.core.builders import deleting, machine, old, parameters, pool, snapshot

@@ -2,8 +2,7 @@
 
 import pytest
 
-from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration, encode_storage
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS, STORAGE_CLASS_ACCESS
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded

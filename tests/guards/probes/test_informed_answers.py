@@ -8,10 +8,9 @@ import yaml
 
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import encode_checks
+from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import validate_waiver
-from guards.shared.sentences import format_with_remedies
-from guards.shared.storage import Disks, StorageEntry, StorageKind
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.cloudnativepg.steps import record

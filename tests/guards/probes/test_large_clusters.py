@@ -9,7 +9,7 @@ from guards.checks.outcome import CHECK_LIMITS
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import are_preconditions_current
 from guards.core.model import Ready
-from guards.kube.api.pager import Pager
+from guards.kube.api.reader import Pager
 from guards.kube.api.transport import ConnectionFailed, Response
 from guards.kube.errors import Forbidden
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS

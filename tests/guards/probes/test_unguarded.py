@@ -7,8 +7,15 @@ import pytest
 from guards.core.explain.unchecked import unchecked_preconditions
 from guards.probes.workload_reads import FailedRead
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
-from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
-from guards.shared.volumes import Data, VolumeDeclaration, encode_volumes
+from guards.shared.storage import (
+    Data,
+    Disks,
+    StorageEntry,
+    StorageKind,
+    VolumeDeclaration,
+    encode_storage,
+    encode_volumes,
+)
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.advice import question_remedies

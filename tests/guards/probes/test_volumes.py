@@ -13,8 +13,8 @@ from guards.core.outcomes import ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.probes.prober import Prober
+from guards.shared.messages.remedies import Risk
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
-from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.storage.copies import StorageReport
 from tests.guards.probes.test_disruption_budgets import budget

@@ -8,7 +8,7 @@ from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.kube.errors import Conflict, Invalid, NotFound
 from guards.kube.permits import read_gate, write_gate
-from guards.shared.policy_reply import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
+from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import make_poll
 

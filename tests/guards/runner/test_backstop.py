@@ -18,7 +18,7 @@ from guards.kube.api.connect import connect
 from guards.kube.api.transport import Limits
 from guards.output.journal import Journal
 from guards.runner.backstop import run_backstop
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from guards.subcommand_parameters import BackstopParameters
 from tests.support.cli.fakeapi import WORKFLOWS, FakeApi, kubeconfig, not_found, status
 from tests.support.messages import says

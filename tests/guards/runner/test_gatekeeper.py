@@ -19,9 +19,9 @@ from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.permits import MAX_MESSAGE_CHARS
 from guards.runner.gatekeeper import Gatekeeper, gate_inactive_reason
 from guards.runner.session import LeaseSession
-from guards.shared.policy_reply import GATES_DELETE_MARKER
+from guards.shared.admission import GATES_DELETE_MARKER
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import safe_remedy
 from tests.guards.runner.api_server import NAME, ApiServer
 from tests.support.core.builders import NOON, WORKERS, after
 from tests.support.gate.polls import OLD, cases, permit, record, sets

@@ -16,9 +16,9 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.annotations import encode_lease_state
 from guards.runner.rounds import MAX_LEASE_SILENCE, run_round
-from guards.shared.stages import Stage
+from guards.shared.argo.stages import Stage
 from guards.subcommand_parameters import RoundParameters
 from tests.support.core.builders import NOON, parameters
 from tests.support.hooks.nodes import node

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from guards.shared.durations import format_duration, parse_duration, parse_go_seconds
-from guards.shared.text import printable, truncate_bytes
+from guards.shared.messages.text import printable, truncate_bytes
 from guards.shared.urls import split_login
 
 

@@ -4,8 +4,7 @@ from datetime import UTC, datetime, time, timedelta
 
 import pytest
 
-from guards.shared.window_parsing import parse_window, parse_windows
-from guards.shared.windows import Window, upcoming_occurrences
+from guards.shared.windows import Window, parse_window, parse_windows, upcoming_occurrences
 
 HOUR = timedelta(hours=1)
 

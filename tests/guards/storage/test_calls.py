@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT
+from guards.shared.argo.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT
 from guards.shared.storage import encode_storage
 from tests.guards.storage.test_sequence import WIPED
 from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked

@@ -13,12 +13,12 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden, Unreachable
 from guards.kube.lease.holder import HolderIdentity
-from guards.shared.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
-from guards.shared.refusal import Refusal, parse_refusal
-from guards.shared.remedies import Step as Instruction
-from guards.shared.remedies import safe_remedy
+from guards.shared.argo.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
+from guards.shared.messages.refusal import Refusal, parse_refusal
+from guards.shared.messages.remedies import Step as Instruction
+from guards.shared.messages.remedies import safe_remedy
+from guards.shared.messages.text import printable
 from guards.shared.storage import ACCESS_ARGUMENT, WORKFLOW_ENV_VAR, encode_storage
-from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, step_runner
 from guards.storage.profile import StepProfile, StorageProfile

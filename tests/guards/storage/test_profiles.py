@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from tests.support.golden_cases import assert_golden

@@ -10,8 +10,8 @@ from uuid import NAMESPACE_OID, uuid5
 import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.shared.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT, Phase
-from guards.shared.remedies import Risk, inspection_remedy, safe_remedy
+from guards.shared.argo.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT, Phase
+from guards.shared.messages.remedies import Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.capacity import Capacity, find_capacity_shortage
 from guards.storage.profile import StepProfile, StorageProfile, retry_timeout_seconds

@@ -10,10 +10,14 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import NoAnswerReason
-from guards.talos.authority import _classify
 from guards.talos.connection import GREETING, HANDSHAKE, NotHttp2, RequestNotSent
-from guards.talos.methods import InvalidResponse
-from guards.talos.no_answer import classify_failure, is_explicit_rejection, requires_client_certificate
+from guards.talos.no_answer import (
+    _classify_unknown_authority,
+    classify_failure,
+    is_explicit_rejection,
+    requires_client_certificate,
+)
+from guards.talos.questions import InvalidResponse
 
 EXPECTED = {
     NoAnswerReason.UNREACHABLE: "an answer of the Talos API",
@@ -132,4 +136,4 @@ def test_client_certificate_request_is_recognized_only_by_the_tls_alert_certific
 def test_reason_for_a_tls_failure_stays_unknown_if_the_servers_certificate_cannot_be_parsed(
     certificate: bytes | None,
 ) -> None:
-    assert _classify(certificate, wants_client_cert=False) is None
+    assert _classify_unknown_authority(certificate, wants_client_cert=False) is None

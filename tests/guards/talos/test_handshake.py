@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from guards.core.evidence import NoAnswerReason
-from guards.talos.authority import _classify, _unverified_context
+from guards.talos.no_answer import _classify_unknown_authority, _unverified_context
 from guards.talos.talosconfig import validate_talosconfig
 from tests.support.talos.apid import context
 from tests.support.talos.certificates import NAME, ROLE, certificate, name
@@ -66,7 +66,7 @@ def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> 
 
 def test_error_for_a_server_outside_the_cluster_names_the_full_issuer_of_its_certificate() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
-    found = _classify(certificate(name(), issuer).public_bytes(Encoding.DER), wants_client_cert=True)
+    found = _classify_unknown_authority(certificate(name(), issuer).public_bytes(Encoding.DER), wants_client_cert=True)
     assert found == (NoAnswerReason.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
 
 
@@ -91,4 +91,4 @@ def test_tls_handshake_tells_a_machine_in_maintenance_mode_from_a_server_outside
     issuer: str, name: str, wants: bool | None, found: tuple[NoAnswerReason, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt
-    assert _classify(ssl.PEM_cert_to_DER_cert(pem.decode()), wants) == found
+    assert _classify_unknown_authority(ssl.PEM_cert_to_DER_cert(pem.decode()), wants) == found

@@ -13,7 +13,7 @@ from guards.parameters import RebootMode
 from guards.shared.values import TalosInstallation
 from guards.talos import cosi_pb2 as cosi
 from guards.talos import talos_pb2 as talos
-from guards.talos.hosts import HostClient
+from guards.talos.client import HostClient
 from guards.talos.ports import NotConnected, OutcomeUnknown
 from tests.guards.talos.conftest import PATIENT, Lab
 from tests.support.talos.apid import Apid, context, stat

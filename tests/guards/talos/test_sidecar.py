@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.talos.sidecar import make_talosctl_waiter
-from guards.talos.talosctl import TalosctlUnavailable
+from guards.talos.talosctl import TalosctlUnavailable, make_talosctl_waiter
 
 
 def test_error_for_missing_talosctl_names_the_preconditions_talosctl_image_setting(tmp_path: Path) -> None:

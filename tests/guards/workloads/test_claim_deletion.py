@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from guards.core.workloads import BaselineComparison, Workload, WorkloadBaseline
-from guards.shared.remedies import Risk
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.messages.remedies import Risk
+from guards.shared.storage import Data, VolumeDeclaration
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
 from guards.workloads.reader import WorkloadReader

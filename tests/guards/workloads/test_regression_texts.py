@@ -2,8 +2,8 @@
 
 import pytest
 
-from guards.shared.remedies import Risk
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.messages.remedies import Risk
+from guards.shared.storage import Data, VolumeDeclaration
 from tests.support.applications import (
     AFTER,
     BEFORE,

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
-from guards.kube.replacements import parse_replacement_records, serialize_replacement_records
+from guards.kube.permits import parse_replacement_records, serialize_replacement_records
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.reader import WorkloadReader
 from tests.support.workloads import DRIVER, Listing, controller, node, pod

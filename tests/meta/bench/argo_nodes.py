@@ -10,7 +10,7 @@ import random
 import uuid
 from datetime import datetime, timedelta
 
-from guards.shared.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_hook_inputs
+from guards.shared.argo.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_hook_inputs
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage, storage_step_inputs
 from guards.storage.receipt import Receipt
 from workflows.manifests.argo.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH

@@ -8,7 +8,7 @@ import pytest
 
 from ci.manual.dialect import FORGE, anchors
 from ci.reference.tags import registered_tags, rule_reference
-from guards.shared import rules
+from guards.shared.messages import rules
 from tests.meta.docs.test_docs import ROOT
 from workflows.doctor.catalogue import CHECKS
 from workflows.gitops import findings

@@ -8,7 +8,7 @@ import textwrap
 import pytest
 import yaml
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 
 
 @pytest.mark.parametrize("name", ["drain", "etcd_snapshot", "silence"])

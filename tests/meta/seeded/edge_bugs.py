@@ -2,9 +2,9 @@
 
 from tests.meta.seeded.bug import Bug
 
-CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/lists.py", "guards/kube/api/sockets.py"
+CALLS, LISTS, POOLS = "guards/kube/api/calls.py", "guards/kube/api/reader.py", "guards/kube/api/sockets.py"
 VERSIONS = "guards/kube/api/resource_versions.py"
-ACCOUNT, KUBECONFIG = "guards/kube/api/service_account.py", "guards/kube/api/kubeconfig.py"
+ACCOUNT, KUBECONFIG = "guards/kube/api/connect.py", "guards/kube/api/kubeconfig.py"
 TRANSPORT, CLIENT, ANSWERS = "guards/kube/api/transport.py", "guards/kube/api/client.py", "guards/kube/api/answers.py"
 MAIN = "guards/__main__.py"
 EDGE = "tests/guards/kube/api/test_"
@@ -22,12 +22,12 @@ BUGS = (
     Bug("e-proxy", POOLS, "manager = PoolManager(", 'manager = ProxyManager(__import__("os").environ["HTTP_PROXY"], ',
         EDGE + "client.py::test_client_ignores_proxy_environment_variables_if_its_endpoint_has_no_proxy"),
     Bug("e-proxy-beside-a-kubeconfig", "guards/kube/api/official_client.py", "    fresh.proxy = None", "    pass",
-        EDGE + "connect.py::test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults[None]"),
+        "tests/guards/kube/api/credentials/test_connect.py::test_proxy_comes_from_proxy_url_and_not_from_official_client_defaults[None]"),
     Bug("e-authority-for-ever", POOLS, "self.ssl_context = tls_context(endpoint, self.cert_reqs)",
         "self.ssl_context = EndpointConnection.kept = getattr(self, 'kept', None) or tls_context(endpoint, self.cert_reqs)",
         EDGE + "tls.py::test_replaced_ca_file_is_used_by_next_connection"),
     Bug("e-real-user", KUBECONFIG, ", headers=headers)", ")",
-        EDGE + "impersonation.py::test_each_impersonation_value_is_sent_as_separate_header"),
+        "tests/guards/kube/api/credentials/test_impersonation.py::test_each_impersonation_value_is_sent_as_separate_header"),
     Bug("e-stale-token", ACCOUNT, "self._monotonic() - self._read_at >= MAX_TOKEN_AGE_SECONDS", "not self._header", ROTATED),
     Bug("e-401-is-final", CALLS, "if response.status == 401 and not has_reloaded_credentials:", "if False:", ROTATED),
     Bug("e-401-for-ever", CALLS, "                has_reloaded_credentials = True\n", "",

@@ -6,7 +6,7 @@ from tests.meta.seeded.bug import Bug
 
 TEMPLATES, REFERENCES, SETS = (
     "guards/kube/capi/templates.py",
-    "guards/kube/capi/references.py",
+    "guards/kube/capi/templates.py",
     "guards/kube/capi/machine_sets.py",
 )
 ASSEMBLE, MACHINES = "guards/kube/capi/assemble.py", "guards/kube/capi/machines.py"
@@ -14,7 +14,7 @@ UPDATES = "guards/kube/capi/updates.py"
 FINGERPRINTS = "guards/kube/capi/fingerprints.py"
 LISTINGS, KINDS, OBSERVE = (
     "guards/kube/capi/listings.py",
-    "guards/kube/capi/infrastructure.py",
+    "guards/kube/capi/control_plane_reader.py",
     "guards/kube/capi/observe.py",
 )
 ACCESS, PERMISSIONS, SITE = "guards/kube/access.py", "guards/kube/api/permissions.py", "workflows/site/keys.py"
@@ -37,7 +37,7 @@ BUGS = (
     Bug("typed-empty-a-value", FINGERPRINTS, "for key, entry in fields.items() if not _is_empty(entry)}", "for key, entry in fields.items()}", EQUAL + "talos_configs_are_compared_like_the_talos_provider_compares_them"),
     Bug("empty-list-untold", FINGERPRINTS, "if value == [] or (", "if (",
         "tests/guards/kube/capi/test_templates.py::test_empty_list_in_a_talos_config_does_not_count_as_a_change_from_a_missing_list"),
-    Bug("empty-list-known", "guards/kube/capi/control_plane_pool.py", "(*objects.unknown_template_reasons, *assessment.unknown)", "objects.unknown_template_reasons",
+    Bug("empty-list-known", "guards/kube/capi/assemble.py", "(*objects.unknown_template_reasons, *assessment.unknown)", "objects.unknown_template_reasons",
         "tests/guards/kube/capi/test_assemble.py::test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up_to_date"),
     Bug("secret-not-compared", TEMPLATES, "if actual.data_secret_name != desired.data_secret_name:", "if False:",
         "tests/guards/kube/capi/test_templates.py::test_changing_one_field_that_triggers_a_rollout_is_reported_as_exactly_one_difference"),
@@ -54,11 +54,11 @@ BUGS = (
         "tests/guards/kube/capi/test_assemble.py::test_rollout_after_time_is_compared_with_the_api_server_clock"),
     Bug("unlisted-is-gone", LISTINGS, "in needed.items() if key not in known)", "in needed.items() if False)",
         "tests/guards/kube/capi/test_observe.py::test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks_the_cluster_label"),
-    Bug("deleting-compared", "guards/kube/capi/origins.py", "if machine.is_control_plane and machine.deleting_since is None]", "if machine.is_control_plane]",
+    Bug("deleting-compared", "guards/kube/capi/control_plane_reader.py", "if machine.is_control_plane and machine.deleting_since is None]", "if machine.is_control_plane]",
         "tests/guards/kube/capi/test_observe.py::test_infrastructure_of_deleting_machine_is_not_fetched"),
     Bug("not-granted-is-equal", KINDS, "                reasons.append(str(reason))\n", "                str(reason)\n", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
     Bug("permissions-of-kinds-unasked", KINDS, "        if not denied_verbs:\n", "        if True:\n", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
-    Bug("wanted-kind-unread", "guards/kube/capi/origins.py", ".find_source_templates([future_machine, *references])",
+    Bug("wanted-kind-unread", "guards/kube/capi/control_plane_reader.py", ".find_source_templates([future_machine, *references])",
         ".find_source_templates([*references])", GRANTED + "poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines"),
     Bug("denied-for-ever", OBSERVE, "            self._infrastructure_reader.clear_forbidden_errors()\n", "",
         "tests/guards/kube/capi/test_observe.py::test_list_request_denied_by_rbac_is_not_retried_until_the_next_full_refresh"),
@@ -83,7 +83,7 @@ BUGS = (
         "tests/guards/steps/test_steps.py::test_last_log_line_is_the_status_message"),
     Bug("names-ignored", "guards/kube/rbac.py", "if self.resource_names and name not in self.resource_names:", "if False:",
         "tests/guards/simulator/test_ports.py::test_permission_with_resource_name_applies_only_to_that_name"),
-    Bug("review-without-name", "guards/kube/api/reviews.py", 'attributes["name"] = name', "pass",
+    Bug("review-without-name", "guards/kube/api/client.py", 'attributes["name"] = name', "pass",
         "tests/guards/kube/api/test_reviews.py::test_access_review_request_names_the_resource_and_the_service_account_with_its_groups"),
     Bug("version-of-the-question", LISTINGS, "version = read_api_version(item, kind)", "version = kind.versions[0]", FOLLOWED + "change_of_served_api_version_is_followed_at_next_poll"),
     Bug("get-at-the-old-version", CLIENT, "return self._at_the_served_version(kind, lambda version: self._reader.get(kind, version, namespace, name))",
@@ -100,16 +100,16 @@ BUGS = (
         "tests/guards/kube/capi/test_assemble.py::test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions"),
     Bug("available-is-ready", "guards/kube/capi/machine_health.py", 'healthy, available.status)', "healthy, ready.status)",
         "tests/guards/kube/capi/test_machine_readiness.py::test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds"),
-    Bug("min-ready-elsewhere", "guards/kube/capi/paths.py", 'return ("spec", "minReadySeconds")', 'return ("spec", "template", "spec", "minReadySeconds")',
+    Bug("min-ready-elsewhere", "guards/kube/capi/rows.py", 'return ("spec", "minReadySeconds")', 'return ("spec", "template", "spec", "minReadySeconds")',
         "tests/guards/kube/capi/test_rows.py::test_min_ready_seconds_and_readiness_gates_are_parsed"),
-    Bug("gates-unseen", "guards/kube/capi/base_pool.py", "has_readiness_requirements=row.has_readiness_gates or ", "has_readiness_requirements=",
+    Bug("gates-unseen", "guards/kube/capi/assemble.py", "has_readiness_requirements=row.has_readiness_gates or ", "has_readiness_requirements=",
         "tests/guards/kube/capi/test_assemble.py::test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_readiness_gates"),
     Bug("unknown-is-met", MACHINES, "elif requirement.status is not Ready.TRUE:", "elif requirement.status is Ready.FALSE:", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
     Bug("missing-is-met", MACHINES, '            yield f"{condition_type} is missing"\n', "            pass\n", UNMET + "required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing"),
     Bug("requirement-forgotten", OBSERVE, "parse_machine(machine, version, self.parameters.required_conditions)", "parse_machine(machine, version)",
         "tests/guards/kube/capi/test_observe.py::test_every_machine_is_checked_against_the_required_conditions_parameter"),
-    Bug("any-address", "guards/kube/capi/machine_hosts.py", "return filter(is_ip, ", "return iter(", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
-    Bug("any-host-name", "guards/kube/capi/machine_hosts.py", "if _HOST_NAME.fullmatch(name))", "if name)", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
+    Bug("any-address", "guards/kube/capi/machines.py", "return filter(is_ip, ", "return iter(", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
+    Bug("any-host-name", "guards/kube/capi/machines.py", "if _HOST_NAME.fullmatch(name))", "if name)", ADDRESSES + "only_valid_ip_addresses_and_hostnames_are_kept"),
     Bug("every-look-whole", OBSERVE, "is_full_read = not self.polled_kinds", "is_full_read = True",
         "tests/guards/kube/capi/test_observe.py::test_snapshot_is_marked_fully_refreshed_only_when_the_poll_listed_every_kind"),
     Bug("restore-unsaid", OBSERVE, "backup_restore_evidence=self.cluster.went_back()", 'backup_restore_evidence=""',

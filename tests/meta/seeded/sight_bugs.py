@@ -37,7 +37,7 @@ BUGS = (
         S + "test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine"),
     Bug("a-heard-by-others", SILENCE, "machine.is_kubelet_unresponsive\n        and ", "",
         S + "test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable"),
-    Bug("a-full-disk", "guards/kube/capi/remediation_blockers.py", "node_ready.status is Ready.TRUE:", "get_condition(machine, conditions_path, \"NodeHealthy\").status is Ready.TRUE:",
+    Bug("a-full-disk", "guards/kube/capi/machine_health.py", "node_ready.status is Ready.TRUE:", "get_condition(machine, conditions_path, \"NodeHealthy\").status is Ready.TRUE:",
         "tests/guards/kube/capi/test_machine_signs.py::test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_as_disk_pressure"),
     Bug("a-set-clock-proves", PROOF, "boot_time_shows_it and uptime_shows_it",
         "boot_time_shows_it", B + "test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted"),

@@ -2,7 +2,7 @@
 
 from tests.meta.seeded.bug import Bug
 
-AUTHORITY, CONNECTION, SILENCE = "guards/talos/authority.py", "guards/talos/connection.py", "guards/talos/no_answer.py"
+AUTHORITY, CONNECTION, SILENCE = "guards/talos/no_answer.py", "guards/talos/connection.py", "guards/talos/no_answer.py"
 BACKSTOP_KNOBS, CLIENT = "guards/talos/rounds.py", "guards/talos/client.py"
 STRANGERS = "tests/guards/talos/test_foreign_servers.py::test_"
 REBOOT = "tests/guards/talos/test_reboot.py::test_"
@@ -52,7 +52,7 @@ BUGS = (
     ),
     Bug(
         "t-endless-question",
-        "guards/talos/methods.py",
+        "guards/talos/questions.py",
         "await with_timeout(connection.limits.call_seconds, self._answer(connection, request))",
         "await self._answer(connection, request)",
         "tests/guards/talos/test_no_answer.py::test_machine_is_reported_as_unreachable_if_even_one_of_its_talos_api_calls_hangs",

@@ -8,10 +8,10 @@ import json
 
 import pytest
 
-from guards.shared.hooks import Phase
-from guards.shared.refusal import Refusal, encode_refusal
-from guards.shared.remedies import safe_remedy
-from guards.shared.stages import Stage
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.stages import Stage
+from guards.shared.messages.refusal import Refusal, encode_refusal
+from guards.shared.messages.remedies import safe_remedy
 from guards.simulator.controllers import machine_status
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
 from tests.support.rollouts.lab import HOUR

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import parse_lease_state
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, BEFORE, START, Hooked

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from guards.shared.hooks import HOOK_INPUTS
+from guards.shared.argo.hooks import HOOK_INPUTS
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.controllers import machine_status

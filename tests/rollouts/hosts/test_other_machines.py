@@ -131,7 +131,7 @@ def test_healthy_peer_that_leaves_with_a_permit_withholds_no_reboot():
 
 
 def test_host_is_not_rebooted_if_the_lease_had_no_room_for_its_peers(monkeypatch):
-    monkeypatch.setattr("guards.kube.lease.encoding.MAX_STATE_BYTES", 0)
+    monkeypatch.setattr("guards.kube.lease.annotations.MAX_STATE_BYTES", 0)
     lab = Scene()
     lab.on_removal("w-1", lab.kill_pod)
     lab.run(RESEND)

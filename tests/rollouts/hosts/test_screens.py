@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from guards.simulator import etcd_faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.hosts.scenes import Scene

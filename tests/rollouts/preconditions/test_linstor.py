@@ -10,7 +10,7 @@ from guards.checks.linstor.health import evaluate
 from guards.checks.linstor.reading import read_state
 from guards.checks.outcome import CheckState
 from guards.checks.session import WorkloadCluster
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.storage import encode_storage
 from guards.storage.steps import Refused
 from tests.guards.drill.test_examine import drill

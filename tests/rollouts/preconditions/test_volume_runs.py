@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from guards.kube.access import LEASE
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import parse_lease_state
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.support.gate.polls import make_poll

@@ -4,10 +4,10 @@ import pytest
 
 from guards.core.verdict import Decision
 from guards.kube.access import WORKFLOW
-from guards.kube.argo import suspensions, timelines
-from guards.kube.argo.approvals import read_given_approvals
+from guards.kube.argo import history, suspensions
 from guards.kube.argo.nodes import iter_step_pods
 from guards.kube.argo.step_results import read_steps
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.shared.naming import triggered_workflow_name
 from guards.simulator import faults
 from tests.support.rollouts.harness import LEASE
@@ -68,7 +68,7 @@ def test_rollout_starts_within_15_seconds_of_the_approval(queue):
     assert 301 <= run.waits[0][0] <= 317
     assert [step.name for step in read_steps(lab.workflow)] == ["control-plane", "preflight", "workers"]
     assert [step for step, _ in iter_step_pods(lab.workflow)][-4:] == ["workers", "wait", "preflight", "workers"]
-    assert any(line.startswith("--- wait, attempt 1") for line in timelines.format_attempt_logs(lab.workflow, run.name))
+    assert any(line.startswith("--- wait, attempt 1") for line in history.format_attempt_logs(lab.workflow, run.name))
     assert run.report.sentence.startswith("control-plane: all 3 machines")
 
 

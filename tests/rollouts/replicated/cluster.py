@@ -15,7 +15,7 @@ from unittest.mock import patch
 from guards.exits import RETRIED_EXIT_CODES
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.check_specs import encode_checks
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from guards.simulator import LAB, Simulation
 from guards.simulator.records import PoolRecord, Template
 from tests.rollouts.replicated.model.facts import STUCK_AFTER

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, multi_command_remedy, safe_remedy, sort_by_risk
+from guards.shared.messages.remedies import Purpose, Remedy, multi_command_remedy, safe_remedy, sort_by_risk
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled

@@ -6,8 +6,7 @@ from types import SimpleNamespace
 from guards.core.request_record import RequestRecord
 from guards.kube.access import WORKFLOW
 from guards.kube.lease.requests import read_request_record
-from guards.shared.naming import STOP_AFTER_MACHINE, SUBMITTED_BY
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import STOP_AFTER_MACHINE, SUBMITTED_BY, run_metadata
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Output, Terminal
 from tests.support.hooks.argo import Hooked

@@ -47,7 +47,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture(autouse=True)
 def _pauses_cost_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shorten the client's retry and coalescing delays to 10 ms. The real delays are tested with the client."""
-    monkeypatch.setattr("guards.kube.api.changes.COALESCE_SECONDS", 0.01)
+    monkeypatch.setattr("guards.kube.api.watch.COALESCE_SECONDS", 0.01)
     monkeypatch.setattr("guards.kube.api.calls.backoff_seconds", lambda attempt: 0.01)
 
 

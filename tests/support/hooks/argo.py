@@ -9,7 +9,7 @@ from functools import partial
 from guards.core.verdict import Decision, Result
 from guards.kube.argo.nodes import node_position
 from guards.kube.argo.rounds import MAX_WORKFLOW_BYTES
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.simulator.wire.objects import format_timestamp
 from guards.steps import Environment, run_step
 from tests.support.driver import retried

@@ -4,8 +4,8 @@ import json
 
 from guards.core.observations import WorkflowState
 from guards.core.rounds import HookRun, Round, RoundsStatus
-from guards.shared.hooks import Phase
-from guards.shared.stages import Stage
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.stages import Stage
 from tests.support.gate.builders import WORKERS_KEY
 
 START, BEFORE, AFTER, END = Phase

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from guards.core.freed import DataRisk, FreedHost, HostStage, ServerState
 from guards.core.poll import Poll
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.values import TalosInstallation
 from tests.support.core.builders import NOON, WORKERS

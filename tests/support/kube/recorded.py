@@ -8,10 +8,9 @@ from typing import Any
 
 from guards.core.model import Snapshot
 from guards.kube.capi import rows
-from guards.kube.capi.assemble import assemble_snapshot
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
-from guards.kube.capi.parsed_objects import ParsedObjects
 
 FOLDER = Path(__file__).parents[2] / "guards/kube/recorded"
 RECORDINGS = {lab: json.loads((FOLDER / f"{lab}.json").read_text()) for lab in ("talos", "kubeadm")}

@@ -5,7 +5,7 @@ from typing import Any
 
 from guards.core.lease_state import LeaseState
 from guards.kube.access import LEASE
-from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.annotations import encode_lease_state
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.support.remediation.bench import LEASE_NAME
 

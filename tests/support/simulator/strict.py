@@ -1,7 +1,7 @@
 """Simulate `protect: strict`: its settings on the RolloutPermit, and the scale-downs that it rejects."""
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.strict import HELD_POOLS_ANNOTATION, ScaleDownGatedPools
+from guards.shared.admission import HELD_POOLS_ANNOTATION, ScaleDownGatedPools
 from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.controllers.machine_sets import machines_of
 from guards.simulator.records import PoolRecord

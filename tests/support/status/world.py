@@ -16,7 +16,7 @@ from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
 from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from guards.simulator import Simulation
 from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
 from guards.simulator.rehearsals.scenarios import SCENARIOS

@@ -15,15 +15,17 @@ from grpclib.exceptions import GRPCError
 from grpclib.server import Server, Stream
 
 from guards.talos import cosi_pb2 as cosi
-from guards.talos import methods
+from guards.talos import questions
 from guards.talos import talos_pb2 as talos
 from tests.support.talos.pki import Authority, Pair
 
-AnyMethod = methods.GrpcMethod[Any, Any]
+AnyMethod = questions.GrpcMethod[Any, Any]
 Answer = Message | GRPCError | Callable[[Stream[Any, Any]], Awaitable[None]]
 SocketBehavior = Callable[[socket.socket, threading.Event], None]
 METHODS: dict[str, AnyMethod] = {
-    value.path.rpartition("/")[2]: value for value in vars(methods).values() if isinstance(value, methods.GrpcMethod)
+    value.path.rpartition("/")[2]: value
+    for value in vars(questions).values()
+    if isinstance(value, questions.GrpcMethod)
 }
 MEMBERS = ((0xC1, "cp-1"), (0xC2, "cp-2"), (0xC3, "cp-3"))
 

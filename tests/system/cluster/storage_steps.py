@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from ci.cluster.settings import API_PORT, NODE_IP
 from guards.core.rounds import HookRun
-from guards.kube.argo.hook_runs import read_hook_runs
-from guards.shared.hooks import Phase, encode_hook_inputs
+from guards.kube.argo.hooks import read_hook_runs
+from guards.shared.argo.hooks import Phase, encode_hook_inputs
 from guards.shared.storage import StorageEntry, encode_storage, storage_step_inputs
 from guards.shared.workload_access import AccessRule
 from tests.system.cluster.gate.lab import CLUSTER, ENDED

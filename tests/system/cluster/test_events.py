@@ -12,8 +12,7 @@ import pytest
 import yaml
 
 from ci.cluster import lab
-from guards.shared.naming import WORKFLOW_TEMPLATE, triggered_workflow_name
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata, triggered_workflow_name
 from tests.system.cluster.gate.event_bus import start_argo_events
 from tests.system.cluster.labs import ready
 from tests.system.cluster.management import Management, Object, Run, played_well, wait_for, wait_for_lab

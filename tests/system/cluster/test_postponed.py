@@ -10,8 +10,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from guards.kube.argo.triggered import build_triggered_run
-from guards.shared.naming import WORKFLOW_TEMPLATE
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata
 from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

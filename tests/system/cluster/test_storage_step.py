@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.profile import load_storage_profile
 from tests.system.cluster.gate.layout import TALOS

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from guards.core.lease_state import RemediationRecord
 from guards.kube.access import LEASE
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import parse_lease_state
 from guards.parameters import KNOBS
 from guards.simulator import LAB, Simulation
 from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS

@@ -19,8 +19,8 @@ from typer.main import get_command
 
 from guards.core.outcomes import PreconditionOutcome
 from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
-from guards.shared import sentences
-from guards.shared.remedies import Remedy, Step
+from guards.shared.messages import sentences
+from guards.shared.messages.remedies import Remedy, Step
 from guards.simulator import faults
 from guards.simulator.wire import machines
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced, commands_in

@@ -8,8 +8,8 @@ import pytest
 import typer
 
 from guards import __version__
-from guards.shared.cli_hints import cli_hint
-from guards.shared.policy_reply import GATE_LIVE_PREFIX
+from guards.shared.admission import GATE_LIVE_PREFIX
+from guards.shared.messages.cli_hints import cli_hint
 from tests.support.cli.fixtures import Run
 from workflows.__main__ import main
 from workflows.cli import app

@@ -14,7 +14,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.shared.workflow_metadata import run_metadata
+from guards.shared.naming import run_metadata
 from guards.shared.workload_access import HEARTBEAT_ACCESS, WORKLOAD_ACCESS
 from tests.support.checks.sources import Source
 from tests.support.cli.doctor import Change

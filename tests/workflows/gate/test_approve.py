@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.approvals import read_given_approvals
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.runner.follower import WorkflowFollower
 from guards.simulator import faults
 from tests.support.cli.approvals import stored, suspend

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from guards.kube.capi.control_planes.talos_community_deletion import CLEANUP_HOOK
+from guards.kube.capi.control_planes.talos_community import CLEANUP_HOOK
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 from tests.support.checks.config import METAL
 from tests.support.cli.fakeapi import kubeconfig, status

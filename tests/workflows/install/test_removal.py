@@ -6,7 +6,7 @@ import pytest
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict
-from guards.shared.workflow_metadata import drill_metadata
+from guards.shared.naming import drill_metadata
 from tests.workflows.manifests.test_control_planes import site
 from workflows.install import removal
 from workflows.terminal.problem import CommandError

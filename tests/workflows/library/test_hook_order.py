@@ -5,7 +5,7 @@ import json
 import pytest
 
 from examples.own_steps import with_own_steps
-from guards.shared.hooks import Phase, select_hook_names
+from guards.shared.argo.hooks import Phase, select_hook_names
 from tests.workflows.library.test_simulate import ONE, TWO
 from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate

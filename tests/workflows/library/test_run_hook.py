@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.hooks import HOOK_INPUTS
+from guards.shared.argo.hooks import HOOK_INPUTS
 from tests.support.export.hooked import MINE, NOTIFY, ROOT, written
 from workflows import SiteError, run_hook
 

@@ -9,7 +9,7 @@ from hera.workflows import Task
 from guards import RunParameters, Unchecked
 from guards.library.arguments import PhaseName
 from guards.parameters import USER_PARAMETER_SPECS
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from tests.workflows.library.test_own_workflows import FLEET
 from workflows import Storage, hera_workflow
 from workflows.library.own_workflows import StepOptions

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from guards.kube.errors import Forbidden
-from guards.shared.log_tail import (
+from guards.shared.messages.log_tail import (
     MAX_LOG_CHARS_IN_MESSAGE,
     MAX_LOG_LINE_CHARS,
     MAX_LOG_LINES,

@@ -10,9 +10,7 @@ from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.replacements import MAX_STORED_POOLS, measure_pace, updated_paces
 from guards.core.run_state import RunState
-from guards.kube.lease.annotations import PACE_KEY
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import PACE_KEY, encode_lease_state, parse_lease_state
 from tests.support.core.builders import (
     CP,
     LONG_AGO,

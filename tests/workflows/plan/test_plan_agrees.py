@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from guards.shared.rules import PRECONDITION_RULES
+from guards.shared.messages.rules import PRECONDITION_RULES
 from tests.support.plan.live import Live
 from tests.support.probes.served import METAL, TALOS, Probing
 

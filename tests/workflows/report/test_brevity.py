@@ -11,9 +11,9 @@ import pytest
 from typer.testing import CliRunner
 
 from guards.core.verdict import collect_remedies
-from guards.kube.argo.event_output import get_output
+from guards.kube.argo.nodes import get_output
 from guards.runner.follower import report_nodes
-from guards.shared.log_tail import flatten_hook_message, tail_hook_log
+from guards.shared.messages.log_tail import flatten_hook_message, tail_hook_log
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.rollouts.lab import canary
 from tests.support.status.ended import report

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.storage import WORKFLOW_ENV_VAR
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, named, written
 from workflows import Hook, Site, SiteError, export

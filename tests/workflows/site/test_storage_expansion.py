@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
+from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.check_specs import decode_checks
-from guards.shared.hooks import Phase, select_hook_names
 from guards.shared.storage import Disks, StorageEntry, StorageKind, parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.profile import load_storage_profile, retry_timeout_seconds

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from guards.shared.site_values import read_site_values
-from guards.shared.volumes import Data, VolumeDeclaration, parse_volumes
+from guards.shared.storage import Data, VolumeDeclaration, parse_volumes
 from tests.support.connect.sites import cluster, config
 from workflows.exporter.setting_notes import external_volume_warnings
 from workflows.manifests.settings_text import format_settings

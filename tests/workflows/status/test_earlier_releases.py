@@ -13,8 +13,8 @@ import pytest
 
 from guards.core.history import MachineState
 from guards.core.model import Machine
-from guards.kube.argo.event_output import get_output
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.argo.nodes import get_output
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.legacy_log import events_from_log
 from tests.support.core.builders import machine
 from tests.support.status.ended import report

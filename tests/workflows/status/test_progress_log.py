@@ -11,7 +11,7 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from tests.workflows.status.watching import SECRET, Watched
 from workflows.status.ending import format_run_failure
 from workflows.status.progress_log import ProgressLog

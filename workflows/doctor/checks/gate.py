@@ -17,10 +17,9 @@ from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe_object, get_int, get_label, get_str
 from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import MACHINE_DEPLOYMENTS, cli_hint
+from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
-from guards.shared.resources import MACHINE_DEPLOYMENTS
-from guards.shared.text import did_you_mean
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts

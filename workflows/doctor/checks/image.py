@@ -9,8 +9,8 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe_object, get_dict, get_int, get_list, get_str, get_str_list
 from guards.kube.ports import Object
-from guards.shared.cli_hints import cli_hint
-from guards.shared.hooks import HOOK_TEMPLATE_PREFIX
+from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX
+from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import POD, SECRET

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, ROLLOUT_PERMIT, Kind
 from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_selector, get_str
 from guards.kube.ports import Object
+from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
+from guards.shared.messages.cli_hints import MACHINE_HEALTH_CHECKS
 from guards.shared.naming import permit_name
-from guards.shared.resources import MACHINE_HEALTH_CHECKS
-from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts

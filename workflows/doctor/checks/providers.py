@@ -11,7 +11,7 @@ from guards.judge.talos.releases import PROVIDER_IMAGE
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.served import request_first_served
+from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.capi.control_planes.talos import TalosAdapter
 from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str

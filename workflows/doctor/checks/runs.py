@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.queue import in_queue_since
 from guards.kube.argo.run_status import is_suspended
+from guards.kube.argo.synchronization import in_queue_since
 from guards.kube.fields import creation_time, describe_object, get_label, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, HolderIdentity
 from guards.kube.ports import Object

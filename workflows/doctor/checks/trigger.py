@@ -11,13 +11,12 @@ from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, de
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_label, get_list, get_str, get_time
-from guards.kube.lease.parsing import parse_request_record
+from guards.kube.lease.annotations import parse_request_record
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.runner.backstop.lost_events import read_generation
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import EVENT_BUSES, cli_hint
 from guards.shared.naming import KEY_PREFIX, lease_name
-from guards.shared.resources import EVENT_BUSES
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts

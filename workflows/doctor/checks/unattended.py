@@ -13,9 +13,9 @@ from guards.kube.access import MACHINE, SECRET
 from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting
 from guards.parameters import Parameters
 from guards.runner.backstop.expiries import read_expiry_dates
+from guards.shared.messages.cli_hints import CRON_WORKFLOWS
+from guards.shared.messages.remedies import Remedy
 from guards.shared.naming import CLUSTER_LABEL, talosconfig_key
-from guards.shared.remedies import Remedy
-from guards.shared.resources import CRON_WORKFLOWS
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CRON_WORKFLOW

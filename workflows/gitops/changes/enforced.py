@@ -10,7 +10,7 @@ from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from workflows.gitops.changes.focus import split_by_cluster
 from workflows.gitops.changes.model import PoolChange
 from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of

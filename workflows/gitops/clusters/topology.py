@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.paths import deployment_strategy_path
+from guards.kube.capi.rows import deployment_strategy_path
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.references import (
     NO_WORKER_CLASS,

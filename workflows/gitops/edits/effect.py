@@ -17,7 +17,7 @@ from time import time
 from typing import Any, NamedTuple
 
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.paths import deployment_strategy_path, rollout_after_path
+from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.gitops.edits import kubeadm
 from workflows.gitops.edits.schema import parse_timestamp

@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from guards.kube.capi.paths import deployment_strategy_path
+from guards.kube.capi.rows import deployment_strategy_path
 from guards.shared.labels import meets_expression
 from guards.shared.naming import CLUSTER_LABEL, SKIP_CHECKS
 from workflows.gitops.edits import kubeadm, schema

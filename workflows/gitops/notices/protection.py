@@ -29,11 +29,10 @@ from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.kube.fields import get_annotation, get_label
 from guards.kube.ports import Object
 from guards.parameters import Scope
+from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL, ScaleDownGatedPools
 from guards.shared.canary import pool_key
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import CLUSTERS, cli_hint
 from guards.shared.naming import permit_name
-from guards.shared.resources import CLUSTERS
-from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL, ScaleDownGatedPools
 from workflows.gitops.changes.model import PoolReduction
 from workflows.gitops.changes.replacements import ClusterKey
 from workflows.gitops.notices.deleted_pools import advice_to_keep_pool

@@ -3,7 +3,7 @@
 import os
 from typing import NamedTuple
 
-from guards.shared.text import did_you_mean
+from guards.shared.messages.text import did_you_mean
 from workflows.gitops.repository.files import FileReader, UnreadableFile
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents

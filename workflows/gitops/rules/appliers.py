@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
-from guards.shared.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import cli_hint
 from workflows.gitops.appliers.discovery import is_applier
 from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.clusters import topology

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
-from guards.shared import sentences
+from guards.shared.messages import sentences
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects

@@ -9,12 +9,11 @@ from guards.core.rollout.rules.strategy import check_pool_size, check_pool_strat
 from guards.judge.successor import BLANK_POOL
 from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.paths import deployment_strategy_path
-from guards.kube.capi.rows import parse_strategy
+from guards.kube.capi.rows import deployment_strategy_path, parse_strategy
 from guards.kube.errors import Malformed
 from guards.kube.fields import get_replicas
 from guards.parameters import Scope
-from guards.shared import sentences
+from guards.shared.messages import sentences
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.exempt import is_exempt
 from workflows.gitops.clusters.topology import derive_control_plane, derive_machine_deployments

@@ -27,8 +27,8 @@ from guards.kube.access import (
     ROLLOUT_PERMIT,
     pluralize_kind,
 )
+from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
-from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import KEEP_ANNOTATIONS, PRUNE_FIELDS, PruneOutcome, predict_pruning
 from workflows.gitops.clusters import topology

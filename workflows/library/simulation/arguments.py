@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check
 from guards.shared.durations import parse_duration
-from guards.shared.text import did_you_mean, short_repr
+from guards.shared.messages.text import did_you_mean, short_repr
 from workflows.library.runs import RunError
 from workflows.site import Cluster, Site
 

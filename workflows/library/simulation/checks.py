@@ -21,7 +21,7 @@ from guards.library.results import Finding, GuardError, Result
 from guards.library.sources import flatten_objects
 from guards.shared.check_specs import Check, ObjectCheck, decode_checks
 from guards.shared.labels import meets_host_requirement
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.library.runs import RunError, resolve_target, translate_errors
 from workflows.library.simulation.arguments import find_cluster_entry, require_utc_time, select_checks
 from workflows.site import Site

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Literal
 
 from guards.shared.check_specs import Check
-from guards.shared.text import short_repr
+from guards.shared.messages.text import short_repr
 from guards.simulator import faults
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation

@@ -23,8 +23,8 @@ from subprocess import TimeoutExpired
 from types import MappingProxyType
 from typing import NamedTuple
 
-from guards.shared.hooks import Phase, parse_hooks, select_hook_names
-from guards.shared.text import short_repr
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.messages.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall

@@ -18,8 +18,8 @@ from guards.kube.api.client import Client
 from guards.library.arguments import RunParameters
 from guards.library.results import to_public_findings
 from guards.parameters import Parameters
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, decode_checks
-from guards.shared.hooks import Phase
 from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS

@@ -24,9 +24,9 @@ from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.shared.remedies import Start, inspection_remedy
-from guards.shared.resources import CLUSTERS
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.cli_hints import CLUSTERS
+from guards.shared.messages.remedies import Start, inspection_remedy
+from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, notice_from_finding, sort_by_severity
 from workflows.live.next_run import cli_command

@@ -21,9 +21,9 @@ from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
-from guards.shared.rules import look_up_rule
-from guards.shared.text import printable
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
+from guards.shared.messages.rules import look_up_rule
+from guards.shared.messages.text import printable
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, format_subject_and_cause, notice_from_finding
 from workflows.live.last_failure import RunFailure, can_submit, last_failure

@@ -21,8 +21,8 @@ from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
 from guards.core.wording import join_truncated
-from guards.shared.remedies import Purpose, multi_command_remedy, safe_remedy
-from guards.shared.text import printable
+from guards.shared.messages.remedies import Purpose, multi_command_remedy, safe_remedy
+from guards.shared.messages.text import printable
 from workflows.live.gate import Liveness, active_overrides, admitted_permits, is_gate_active
 from workflows.live.insight import Insight, Level, cluster_command
 from workflows.live.situation import Situation

@@ -32,8 +32,8 @@ from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import join_truncated
-from guards.shared.remedies import inspection_remedy
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.remedies import inspection_remedy
+from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import Admission, admission_state, is_gate_active
 from workflows.live.insight import Insight, Level, cluster_command, format_subject_and_cause, notice_from_finding
 from workflows.live.next_run import cli_command, predict_refusals, with_acknowledge_flag

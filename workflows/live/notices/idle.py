@@ -30,8 +30,8 @@ from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Purpose, Remedy, suggest_rerun
-from guards.shared.text import split_clauses
+from guards.shared.messages.remedies import Purpose, Remedy, suggest_rerun
+from guards.shared.messages.text import split_clauses
 from workflows.live.gate import Admission, admission_state, are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit

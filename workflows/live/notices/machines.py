@@ -18,7 +18,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, inspection_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.notices.stopped import stop_notices

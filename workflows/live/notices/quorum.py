@@ -19,7 +19,7 @@ from guards.core.remediation.quorum import quorum_size
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.remedies import inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 

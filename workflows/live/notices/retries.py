@@ -21,9 +21,9 @@ from guards.core.gate.replacements.hooks import find_successor
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Remedy, drop_revert_priority, new_run_remedy
-from guards.shared.rules import PRECONDITION_RULES
+from guards.shared.argo.hooks import Phase
+from guards.shared.messages.remedies import Remedy, drop_revert_priority, new_run_remedy
+from guards.shared.messages.rules import PRECONDITION_RULES
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.next_run import continue_command

@@ -15,14 +15,14 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.rollout.rules.pause_commands import unpaused_rolling_pools
 from guards.core.wording import join_truncated
 from guards.kube.access import WORKFLOW
-from guards.kube.argo import mutex
-from guards.kube.argo.queue import QueuePeriod
+from guards.kube.argo import synchronization
 from guards.kube.argo.step_results import StepResult
+from guards.kube.argo.synchronization import QueuePeriod
 from guards.kube.errors import Forbidden, Malformed, NotServed
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
-from guards.shared.remedies import Remedy, Risk, inspection_remedy, suggest_rerun
-from guards.shared.text import printable
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, suggest_rerun
+from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
 from workflows.live.next_run import cli_command, submit_command
@@ -213,7 +213,7 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
     workload_cluster = situation.poll.snapshot.cluster
 
     def name_if_holder(workflow: Object) -> str:
-        is_holder = mutex.holds_mutex(workflow, workload_cluster.namespace, workload_cluster.name)
+        is_holder = synchronization.holds_mutex(workflow, workload_cluster.namespace, workload_cluster.name)
         return get_str(workflow, "metadata", "name") if is_holder else ""
 
     try:

@@ -24,8 +24,8 @@ from guards.core.undone import (
     describe_unfinished_steps,
     describe_unused_preparations,
 )
+from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
 from guards.shared.naming import run_name_prefix
-from guards.shared.remedies import Remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure

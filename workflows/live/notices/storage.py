@@ -16,10 +16,10 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.verdict import Finding
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
+from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
+from guards.shared.messages.text import printable
 from guards.shared.preconditions import Probe, parse_probes
-from guards.shared.remedies import in_workload_cluster, safe_remedy
 from guards.shared.storage import StorageEntry, parse_storage
-from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import ReplicaShortage, copies_of
 from workflows.live.checks import make_secret_reader

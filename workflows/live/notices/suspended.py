@@ -13,9 +13,9 @@ from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.wording import join_truncated
-from guards.shared.remedies import multi_command_remedy, safe_remedy
-from guards.shared.resources import WORKFLOWS
-from guards.shared.text import split_clauses
+from guards.shared.messages.cli_hints import WORKFLOWS
+from guards.shared.messages.remedies import multi_command_remedy, safe_remedy
+from guards.shared.messages.text import split_clauses
 from workflows.live.insight import Insight, Level
 from workflows.live.next_run import cli_command, submit_command
 from workflows.live.run import Run, SuspendedFor

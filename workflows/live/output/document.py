@@ -13,8 +13,8 @@ from guards.core.request_record import Origin
 from guards.kube.fields import get_label
 from guards.parameters import Scope
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
+from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from guards.shared.storage import parse_storage
-from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.live.base_document import Document
 from workflows.live.insight import Insight
 from workflows.live.output.gate_status import GateStatus

@@ -9,9 +9,9 @@ from datetime import datetime, timedelta
 
 from guards.core.request_record import Origin
 from guards.core.wording import join_truncated
+from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
-from guards.shared.suspension import WAIT_STEP
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.output.document import MachineStatus, PoolStatus, RunStatus, Status
 from workflows.live.output.gate_status import GateStatus

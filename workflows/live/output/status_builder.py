@@ -17,8 +17,8 @@ from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
-from guards.shared import sentences
-from guards.shared.text import printable
+from guards.shared.messages import sentences
+from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.live.next_run import cli_command
 from workflows.live.notices.collect import collect_notices

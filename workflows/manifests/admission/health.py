@@ -17,8 +17,8 @@ from textwrap import indent
 from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT, TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.control_planes.registry import KINDS
 from guards.parameters import Scope
+from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
-from guards.shared.strict import ScaleDownGatedPools
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argocd import CONTROL_PLANE_HEALTH, DEFAULT_HEALTH_CHECKS
 from workflows.site import Site, strict

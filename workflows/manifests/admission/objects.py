@@ -10,8 +10,8 @@ manifests (-2 to 0).
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
+from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
-from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
 from workflows.manifests.admission.policy import GatedDelete
 from workflows.manifests.metadata import PART_OF_LABELS, SYNC_WAVE, Manifest, build_manifest

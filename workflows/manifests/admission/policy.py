@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 
 from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_SET, ROLLOUT_PERMIT
 from guards.parameters import Scope
-from guards.shared.cli_hints import cli_hint
+from guards.shared.admission import GATES_DELETE_MARKER
+from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, UPDATE_IN_PROGRESS, permit_name, policy_name
-from guards.shared.policy_reply import GATES_DELETE_MARKER
 from workflows.manifests.admission import validations
 from workflows.manifests.metadata import Manifest
 

@@ -19,10 +19,9 @@ from collections.abc import Iterable, Iterator
 from guards.kube.access import CAPI_GROUP, CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT, MACHINE_SET, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.parameters import Scope
-from guards.shared.cli_hints import cli_hint
+from guards.shared.admission import SCALE_DOWN_STEP_LABEL
+from guards.shared.messages.cli_hints import MACHINE_DEPLOYMENTS, cli_hint
 from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, permit_name
-from guards.shared.resources import MACHINE_DEPLOYMENTS
-from guards.shared.strict import SCALE_DOWN_STEP_LABEL
 from workflows.manifests.admission import policy
 from workflows.manifests.admission.validations import IS_SCALE_DOWN_HELD
 from workflows.manifests.metadata import Manifest

@@ -13,9 +13,8 @@ no local variables, so `[value].exists(name, ...)` serves to give a value a name
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
+from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER, HELD_POOLS_ANNOTATION
 from guards.shared.naming import ETCD_LEAVING, permit_name
-from guards.shared.policy_reply import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER
-from guards.shared.strict import HELD_POOLS_ANNOTATION
 
 CONTROL_PLANE_NEEDS_PERMIT = """\
 // A control-plane machine needs a permit to leave etcd or to start an in-place update.

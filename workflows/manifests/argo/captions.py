@@ -2,9 +2,9 @@
 
 import json
 
-from guards.shared.hooks import HOOK_TEMPLATE_PREFIX, Phase
-from guards.shared.stages import ROUNDS_TEMPLATE
-from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE
+from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX, Phase
+from guards.shared.argo.stages import ROUNDS_TEMPLATE
+from guards.shared.argo.trials import TRIALS_TEMPLATE, TRY_TEMPLATE
 from workflows.manifests.metadata import Manifest
 
 _SCOPE_COMMENTS = {

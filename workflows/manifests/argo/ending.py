@@ -8,8 +8,8 @@ handler of an empty step, `ended`, which Argo also runs after `argo stop`.
 
 from hera.workflows import models
 
-from guards.shared.ending_steps import CONCLUDE_STEP, ENDING_TEMPLATE, HOOKS_ENDED_STEP, NOT_TERMINATED_STEP
-from guards.shared.hooks import CALL_PARAMETER, Phase
+from guards.shared.argo.hooks import CALL_PARAMETER, Phase
+from guards.shared.argo.step_names import CONCLUDE_STEP, ENDING_TEMPLATE, HOOKS_ENDED_STEP, NOT_TERMINATED_STEP
 from workflows.manifests.argo.expressions import CONTINUE_ON_FAILURE, expression_tag, step_output
 from workflows.manifests.argo.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.argo.metrics import METRIC_OUTPUTS, METRICS

@@ -23,8 +23,8 @@ from string import ascii_lowercase
 
 from hera.workflows.parameter import Parameter
 
-from guards.shared.hooks import CALL_PARAMETER, Phase
-from guards.shared.stages import (
+from guards.shared.argo.hooks import CALL_PARAMETER, Phase
+from guards.shared.argo.stages import (
     MACHINE_TEMPLATE,
     NEXT_ROUND_TEMPLATE,
     NO_ROUND,

@@ -33,17 +33,20 @@ from dataclasses import dataclass
 from hera.workflows import models
 
 from guards.parameters import SCOPES
-from guards.shared import suspension
-from guards.shared.hooks import CALL_PARAMETER
-from guards.shared.semaphore import ENFORCED_OUTPUT, QUEUE_TEMPLATE, SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
-from guards.shared.stages import ROUNDS_TEMPLATE
-from guards.shared.suspension import (
+from guards.shared.argo import step_names
+from guards.shared.argo.hooks import CALL_PARAMETER
+from guards.shared.argo.stages import ROUNDS_TEMPLATE
+from guards.shared.argo.step_names import (
     APPROVAL_TEMPLATE,
     CONTINUE_STEP,
+    ENFORCED_OUTPUT,
     INDEFINITE,
     KEY_OUTPUT,
+    QUEUE_TEMPLATE,
     REASON_OUTPUT,
     RELEASED_OUTPUT,
+    SEMAPHORE_CONFIG_MAP,
+    SEMAPHORE_KEY,
     SUSPEND_OUTPUT,
     TITLE_OUTPUT,
     WAIT_STEP,
@@ -109,7 +112,7 @@ def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Sc
     def build_supervisor(name: str) -> Script:
         outputs = [summary_output(), timeline_output()]
         if site.suspends:
-            outputs += [file_output(key, default="") for key in suspension.SUSPENSION_OUTPUTS]
+            outputs += [file_output(key, default="") for key in step_names.SUSPENSION_OUTPUTS]
         return build_step_template(site, name, *outputs, may_remediate=True, **INITIAL_PROGRESS)
 
     supervisors = [build_supervisor(name) for name in SCOPES]
@@ -194,7 +197,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
 
     wait_request: dict[str, str] = {}
     if shared.wait_steps:
-        wait_request = {key: step_output("supervise", key) for key in suspension.SUSPENSION_OUTPUTS}
+        wait_request = {key: step_output("supervise", key) for key in step_names.SUSPENSION_OUTPUTS}
 
     with Steps(
         name=f"{QUEUE_TEMPLATE}-{supervisor.name}" if has_queue else f"supervise-{supervisor.name}",
@@ -261,7 +264,7 @@ def _build_wait_template(site: Site) -> Steps:
     with (
         Steps(
             name=WAITING_TEMPLATE,
-            inputs=required_inputs(*suspension.SUSPENSION_OUTPUTS, "id"),
+            inputs=required_inputs(*step_names.SUSPENSION_OUTPUTS, "id"),
             outputs=expression_outputs(decision=step_output("watch", DECISION_OUTPUT)),
             title=input_tag(TITLE_OUTPUT),
         ) as wait,
@@ -279,7 +282,7 @@ def _build_wait_template(site: Site) -> Steps:
 
 def _add_wait_and_restart(waiting: Steps, supervision_step: str, scope_template: str) -> None:
     """Add a step that waits if the supervisor has asked for it, and a step that then calls `scope_template` again."""
-    request = {key: expression_tag(step_output(supervision_step, key)) for key in suspension.SUSPENSION_OUTPUTS}
+    request = {key: expression_tag(step_output(supervision_step, key)) for key in step_names.SUSPENSION_OUTPUTS}
     Step(
         name=WAIT_STEP,
         template=waiting,

@@ -24,10 +24,10 @@ from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS
+from guards.shared.argo.stages import MACHINE_WEIGHT
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_configmap_name
 from guards.shared.parameter_specs import ENV_PREFIX
-from guards.shared.stages import MACHINE_WEIGHT
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.manifests import checks, settings
 from workflows.manifests.argo.isolated import Script, display_name_annotation

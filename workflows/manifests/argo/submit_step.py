@@ -9,8 +9,8 @@ from hera.workflows import Parameter
 
 from guards.exits import Exit
 from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.argo.step_names import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT, SUBMIT_VERB
 from guards.shared.naming import SUBMITTER_ACCOUNT
-from guards.shared.submit_step import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT, SUBMIT_VERB
 from workflows.manifests.argo import steps
 from workflows.manifests.argo.isolated import Script, isolate_hera_context
 from workflows.site import Site

@@ -7,9 +7,9 @@ With an init container, a failed image pull would keep the step from starting an
 """
 
 from guards.parameters import SCOPES
+from guards.shared.argo.step_names import WAIT_STEP
+from guards.shared.argo.trials import DRILL_STEP
 from guards.shared.naming import TALOSCTL_FOLDER, TALOSCTL_PATH
-from guards.shared.suspension import WAIT_STEP
-from guards.shared.trials import DRILL_STEP
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 

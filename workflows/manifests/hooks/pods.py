@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from guards.kube.access import CLAIM, SECRET, Kind
 from guards.kube.fields import get_bool, get_dict, get_list, get_str
 from guards.kube.ports import Object
+from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
-from guards.shared.hooks import Phase
 from workflows.manifests.argo.pinning import UNLIMITED_DURATION
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pod_security import restricted_container_context

@@ -18,8 +18,8 @@ from contextlib import suppress
 from types import CodeType, NoneType, UnionType
 from typing import Annotated, Any, Union, get_args, get_origin
 
-from guards.shared.hooks import DRY_RUN_INPUT, HOOK_INPUTS
-from guards.shared.text import did_you_mean
+from guards.shared.argo.hooks import DRY_RUN_INPUT, HOOK_INPUTS
+from guards.shared.messages.text import did_you_mean
 from workflows.manifests.user_code_error import UserCodeError
 
 VALUES_ENV_VAR = "ROLLOUT_VALUES"

@@ -7,9 +7,9 @@ A *trial* tries a step with only the `reader`, before a machine depends on it.
 """
 
 from guards.exits import Exit
-from guards.shared import refusal
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import SECRETS_FOLDER
-from guards.shared.hooks import Phase
+from guards.shared.messages import refusal
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from workflows.manifests.argo.steps import OUTPUTS_FOLDER

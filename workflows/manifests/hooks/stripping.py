@@ -3,8 +3,8 @@
 import re
 from collections.abc import Collection
 
-from guards.shared.hooks import Phase
-from guards.shared.trials import TRIALS_TEMPLATE, TRY_TEMPLATE, VERDICT_TEMPLATE
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.trials import TRIALS_TEMPLATE, TRY_TEMPLATE, VERDICT_TEMPLATE
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterator
 
 from guards.kube.fields import get_list
-from guards.shared.hooks import CALL_PARAMETER
-from guards.shared.text import did_you_mean
+from guards.shared.argo.hooks import CALL_PARAMETER
+from guards.shared.messages.text import did_you_mean
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code_error import UserCodeError
 from workflows.site.sections.hooks import Hook

@@ -18,8 +18,8 @@ is None if the user's files may not be imported. Python hooks are then placehold
 from collections.abc import Collection, Iterable
 from itertools import chain
 
-from guards.shared.hooks import CALL_PARAMETER, DRY_RUN_INPUT, Phase
-from guards.shared.stages import TEMPLATE_REF_STEP
+from guards.shared.argo.hooks import CALL_PARAMETER, DRY_RUN_INPUT, Phase
+from guards.shared.argo.stages import TEMPLATE_REF_STEP
 from workflows.manifests.argo.expressions import (
     expression_tag,
     input_parameters,

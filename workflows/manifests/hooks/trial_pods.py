@@ -21,7 +21,7 @@ from collections.abc import Iterator
 from copy import deepcopy
 
 from guards.kube.access import SECRET
-from guards.shared.trials import TrialMethod
+from guards.shared.argo.trials import TrialMethod
 from workflows.manifests.hooks.pods import find_pod_dependencies
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.pod_security import restricted_container_context

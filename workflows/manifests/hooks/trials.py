@@ -18,8 +18,8 @@ from typing import NamedTuple
 
 from hera.workflows.parameter import Parameter
 
-from guards.shared.hooks import CALL_PARAMETER, Phase
-from guards.shared.trials import (
+from guards.shared.argo.hooks import CALL_PARAMETER, Phase
+from guards.shared.argo.trials import (
     PREPARED_BY_INPUT,
     ROWS_OUTPUT,
     SIDECAR_TRIAL,

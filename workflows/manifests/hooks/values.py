@@ -4,7 +4,7 @@ Not every value exists in every phase. For example, `successor` is known only af
 so a `beforeMachine` hook always gets it as an empty string.
 """
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 
 _RUN_VALUES = {"cluster": "homelab", "namespace": "default", "run": "capi-rollout-homelab-x7k2p"}
 _MACHINE_VALUES = _RUN_VALUES | {

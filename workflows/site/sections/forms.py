@@ -19,8 +19,7 @@ from pydantic_core import InitErrorDetails
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify
 from guards.shared.check_specs import TENANT_PATTERN
-from guards.shared.storage import Disks, StorageKind
-from guards.shared.volumes import Data
+from guards.shared.storage import Data, Disks, StorageKind
 
 
 def _unanchored(pattern: str) -> str:

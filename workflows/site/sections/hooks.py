@@ -7,9 +7,9 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field, WithJsonSchema, model_validator
 
+from guards.shared.argo.hooks import DRY_RUN_INPUT, HOOK_INPUTS, Phase
 from guards.shared.durations import parse_duration
-from guards.shared.hooks import DRY_RUN_INPUT, HOOK_INPUTS, Phase
-from guards.shared.text import did_you_mean, short_repr
+from guards.shared.messages.text import did_you_mean, short_repr
 from workflows.site.sections.forms import (
     NOT_BLANK,
     PATTERN_DESCRIPTIONS,

@@ -6,7 +6,7 @@ from pydantic import AfterValidator, BeforeValidator
 
 from guards.flags import BadInput, read_parameters
 from guards.parameters import PER_RUN_PARAMETERS, USER_PARAMETER_SPECS
-from guards.shared.text import did_you_mean
+from guards.shared.messages.text import did_you_mean
 
 CONFIGURABLE_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if spec.name not in PER_RUN_PARAMETERS)
 """Names of the run parameters that the config file may set."""

@@ -7,8 +7,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.library.arguments import Unchecked
 from guards.shared.durations import parse_duration
-from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.storage import DEFAULT_NAMESPACES, Data, Disks, StorageEntry, StorageKind, VolumeDeclaration
 from workflows.site.sections.forms import (
     DISKS_PATTERN,
     DRIVER,

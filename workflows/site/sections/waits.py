@@ -16,8 +16,7 @@ from zoneinfo import ZoneInfoNotFoundError, available_timezones
 from pydantic import AfterValidator
 
 from guards.shared.durations import parse_duration
-from guards.shared.window_parsing import parse_window
-from guards.shared.windows import time_zone
+from guards.shared.windows import parse_window, time_zone
 from workflows.site.sections.forms import ConfigSection, Duration
 
 _EVERY_POOL = ""

@@ -21,7 +21,7 @@ from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
-from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
 # The keys of the waits that concern no single Node.
 DISCONNECTED_KEY = "disconnected"

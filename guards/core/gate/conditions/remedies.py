@@ -12,7 +12,7 @@ from guards.core.gate.replacements.records import unproven_successors
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.wording import join_truncated
-from guards.shared.remedies import Remedy, Risk, multi_command_remedy
+from guards.shared.messages.remedies import Remedy, Risk, multi_command_remedy
 
 
 def overrides_unless_last_copy(poll: Poll, machines: Collection[Machine], *overrides: Remedy) -> tuple[Remedy, ...]:

@@ -31,7 +31,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
-from guards.shared.remedies import Remedy
+from guards.shared.messages.remedies import Remedy
 
 SILENT_FAULT_DELAY = timedelta(seconds=90)
 """How long Kubernetes may take to mark a Node as not Ready if its kubelet stops responding.

@@ -15,7 +15,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
-from guards.shared.stages import Stage
+from guards.shared.argo.stages import Stage
 
 
 def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Removal]) -> Iterator[Finding]:

@@ -22,7 +22,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, safe_remedy, sort_by_risk
+from guards.shared.messages.remedies import Remedy, safe_remedy, sort_by_risk
 
 
 def describe_upgrade_cycle(poll: Poll, pool: Pool, cause: str) -> str:

@@ -19,17 +19,9 @@ from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions
-from guards.shared.remedies import (
-    Purpose,
-    Remedy,
-    Risk,
-    Step,
-    inspection_remedy,
-    new_run_remedy,
-    safe_remedy,
-)
-from guards.shared.rules import RuleId
 
 MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""

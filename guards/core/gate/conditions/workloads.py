@@ -35,7 +35,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.remedies import Purpose
+from guards.shared.messages.remedies import Purpose
 
 
 def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:

@@ -10,8 +10,8 @@ from guards.core.model import Ready
 from guards.core.poll import is_state_unknown
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
+from guards.shared.messages.remedies import new_run_remedy, safe_remedy, suggest_rerun
 from guards.shared.naming import HOLD_ANNOTATION
-from guards.shared.remedies import new_run_remedy, safe_remedy, suggest_rerun
 
 
 def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:

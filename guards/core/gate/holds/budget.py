@@ -29,7 +29,7 @@ from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_una
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import Remedy, new_run_remedy
+from guards.shared.messages.remedies import Remedy, new_run_remedy
 
 
 def budget_holds(request: PermitRequest) -> Iterator[Finding]:

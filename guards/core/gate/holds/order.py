@@ -22,7 +22,7 @@ from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
-from guards.shared.remedies import new_run_remedy
+from guards.shared.messages.remedies import new_run_remedy
 
 
 def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:

@@ -32,7 +32,7 @@ from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import SCOPES, Scope
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 
 
 def open_replacement_holds(request: PermitRequest) -> Iterator[Finding]:

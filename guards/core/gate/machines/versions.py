@@ -17,9 +17,9 @@ from guards.core.model import Machine, Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
+from guards.shared.messages.remedies import safe_remedy
+from guards.shared.messages.rules import RuleId
 from guards.shared.naming import STABLE_CONTROL_PLANE
-from guards.shared.remedies import safe_remedy
-from guards.shared.rules import RuleId
 
 _MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""

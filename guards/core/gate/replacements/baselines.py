@@ -43,8 +43,8 @@ from guards.core.workloads import (
 )
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
+from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 from guards.shared.preconditions import waiver_instructions
-from guards.shared.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
 REVERT_COMMIT_REMEDY = safe_remedy(
     "if a commit has broken the workload, revert it, and commit a correction only once that is rolled out"

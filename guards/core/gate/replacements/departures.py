@@ -28,7 +28,7 @@ from guards.core.gate.replacements.hooks import (
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
 from guards.core.replacements import Departure, Replacement
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:

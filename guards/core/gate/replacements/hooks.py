@@ -26,9 +26,9 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rounds import HookRun, Round, describe_suspected_hooks
 from guards.core.verdict import Wait
-from guards.shared.hooks import Phase, select_hook_names
-from guards.shared.rules import look_up_rule
-from guards.shared.stages import Stage
+from guards.shared.argo.hooks import Phase, select_hook_names
+from guards.shared.argo.stages import Stage
+from guards.shared.messages.rules import look_up_rule
 
 
 def configured_hooks(poll: Poll, pool_key: str, phase: Phase) -> tuple[str, ...]:

@@ -57,8 +57,8 @@ from guards.core.verdict import Finding, Verdict, collect_remedies, prepend_reme
 from guards.core.wording import join_truncated, with_causes
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
+from guards.shared.messages.rules import look_up_rule
 from guards.shared.naming import WAIT_OVERDUE_AFTER
-from guards.shared.rules import look_up_rule
 
 
 def current_notifications(

@@ -15,7 +15,7 @@ from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.rounds import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
-from guards.shared.remedies import safe_remedy
+from guards.shared.messages.remedies import safe_remedy
 
 DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)
 """The time assumed for a bare-metal machine while no run has measured one."""

@@ -34,8 +34,8 @@ from guards.core.rollout.rules.stopping import completed_stop_finding, replaceme
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import BudgetScope, Scope
-from guards.shared.remedies import inspection_remedy, new_run_remedy
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
+from guards.shared.messages.rules import look_up_rule
 
 
 def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:

@@ -26,7 +26,7 @@ from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import inspection_remedy
+from guards.shared.messages.remedies import inspection_remedy
 
 
 def check_budget_left(poll: Poll) -> Iterator[Finding]:

@@ -36,8 +36,8 @@ from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import join_machine_names, names_with_verb, with_causes
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
-from guards.shared.rules import look_up_rule
+from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
+from guards.shared.messages.rules import look_up_rule
 
 
 def repair_run_violations(poll: Poll) -> Iterator[Finding]:

@@ -13,7 +13,7 @@ from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT, describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
-from guards.shared.remedies import new_run_remedy
+from guards.shared.messages.remedies import new_run_remedy
 
 
 def replacements_to_finish(poll: Poll) -> list[Replacement]:

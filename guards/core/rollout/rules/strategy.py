@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.remedies import Remedy, Risk, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 
 MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
 MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")

@@ -31,7 +31,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import suggest_rerun
+from guards.shared.messages.remedies import suggest_rerun
 
 
 def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Finding, ...]:

@@ -30,7 +30,7 @@ from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.wording import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 
 MAX_NAMED_POOLS = 5
 

@@ -29,8 +29,8 @@ from guards.core.poll import Poll
 from guards.core.rounds import SIDE_EFFECT_PERIOD, Preparation, Round
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.shared.hooks import hook_names_in_call
-from guards.shared.stages import Stage
+from guards.shared.argo.hooks import hook_names_in_call
+from guards.shared.argo.stages import Stage
 
 EXCUSED_PERIOD = timedelta(minutes=2)
 """How much time is excused after a poll that finds a prepared machine not held.

@@ -3,16 +3,27 @@
 KCP reports in each Machine's UpToDate condition whether it will replace that Machine. The conditions can lag behind the
 spec, so the adapter also reports when they cannot be trusted yet.
 
-Source: controlplane/kubeadm in Cluster API 1.14.
+KCP chooses which Machine it removes next, so this module repeats its logic: first a group of candidates, then the
+failure domain with the most candidates, then the oldest candidate in that domain.
+
+Sources: controlplane/kubeadm in Cluster API 1.14 (scale.go, preflight.go, control_plane.go), and util/failuredomains.
 """
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP, Kind
-from guards.kube.capi.condition_messages import MAX_REASON_CHARS, flatten_message
-from guards.kube.capi.conditions import CONDITIONS_PATH, MISSING_CONDITION, Condition, conditions_by_type
+from guards.kube.capi.conditions import (
+    CONDITIONS_PATH,
+    MAX_REASON_CHARS,
+    MISSING_CONDITION,
+    Condition,
+    conditions_by_type,
+    flatten_message,
+    scaling_blocked_reason,
+)
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
     Assessment,
@@ -21,12 +32,11 @@ from guards.kube.capi.control_planes.adapter import (
     ControlPlaneState,
     DeleteGate,
 )
-from guards.kube.capi.control_planes.kubeadm_removal import is_expendable, predict_removal_order
 from guards.kube.capi.fingerprints import kubeadm_config_hash
-from guards.kube.capi.references import parse_reference
-from guards.kube.capi.scaling import scaling_blocked_reason
+from guards.kube.capi.templates import parse_reference
 from guards.kube.fields import get_dict, get_int, get_time, require_str
 from guards.kube.ports import Object
+from guards.shared.naming import DELETE_MACHINE
 from guards.shared.values import Ready
 
 _ETCD_HEALTHY = "EtcdClusterHealthy"
@@ -34,6 +44,19 @@ _COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
 _CONFIG_PATH = ("spec", "kubeadmConfigSpec")
 _EXTERNAL_ETCD_PATH = (*_CONFIG_PATH, "clusterConfiguration", "etcd", "external")
 _ROLLOUT_BEFORE_PATH = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("spec", "rolloutBefore")}
+
+_BOOTSTRAP_VERSIONS = ("v1beta2", "v1beta1")
+
+_ETCD_MEMBER_HEALTHY = "EtcdMemberHealthy"
+_MACHINE_HEALTH = (
+    "APIServerPodHealthy",
+    "ControllerManagerPodHealthy",
+    "SchedulerPodHealthy",
+    "EtcdPodHealthy",
+    _ETCD_MEMBER_HEALTHY,
+)
+_MIN_REMAINING_MACHINES = 2
+"""The quorum of three members, which is the smallest etcd cluster that survives the loss of one."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,8 +99,8 @@ class KubeadmAdapter(Adapter):
         return Assessment(
             outdated_reasons,
             unknown=tuple(_reasons_for_uncertainty(control_plane)),
-            removal_order=tuple(predict_removal_order(control_plane, outdated_reasons)),
-            expendable=tuple(machine.name for machine in machines if is_expendable(machine, control_plane)),
+            removal_order=tuple(_predict_removal_order(control_plane, outdated_reasons)),
+            expendable=tuple(machine.name for machine in machines if _is_expendable(machine, control_plane)),
         )
 
 
@@ -118,8 +141,6 @@ def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
-_BOOTSTRAP_VERSIONS = ("v1beta2", "v1beta1")
-
 KUBEADM = KubeadmAdapter(
     provider="kubeadm",
     kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
@@ -147,3 +168,75 @@ KUBEADM_V1BETA1 = replace(
     infrastructure_path=("spec", "machineTemplate", "infrastructureRef"),
     rollout_after_path=("spec", "rolloutAfter"),
 )
+
+
+def _predict_removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
+    """Yield the Machine names in KCP's removal order.
+
+    Only the first is certain: replacements resize the failure domains.
+    """
+    remaining = [machine for machine in control_plane.machines if not machine.deleting]
+    remaining.sort(key=lambda machine: (machine.created_at, machine.name))
+    while remaining:
+        candidates = _removal_candidates(remaining, outdated)
+        chosen = _pick_from_fullest_domain(candidates, remaining, tuple(control_plane.failure_domains))
+        remaining.remove(chosen)
+        yield chosen.name
+
+
+def _removal_candidates(
+    machines: list[ControlPlaneMachine], outdated: Mapping[str, tuple[str, ...]]
+) -> list[ControlPlaneMachine]:
+    """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
+    outdated_machines = [machine for machine in machines if outdated[machine.name]]
+    marked_for_deletion = [machine for machine in machines if DELETE_MACHINE in machine.annotation_keys]
+    groups_by_preference = (
+        [machine for machine in marked_for_deletion if outdated[machine.name]],
+        marked_for_deletion,
+        [machine for machine in outdated_machines if _is_unhealthy(machine)],
+        outdated_machines,
+    )
+    for group in groups_by_preference:
+        if group:
+            return group
+    return machines
+
+
+def _is_unhealthy(machine: ControlPlaneMachine) -> bool:
+    return any(machine.condition(condition_type).status is Ready.FALSE for condition_type in _MACHINE_HEALTH)
+
+
+def _pick_from_fullest_domain(
+    candidates: list[ControlPlaneMachine], machines: Collection[ControlPlaneMachine], domains: tuple[str, ...]
+) -> ControlPlaneMachine:
+    """Return the oldest candidate in the failure domain that KCP shrinks next.
+
+    If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
+    order) at each reconcile, so its choice matches this one after a few attempts.
+    """
+    for machine in candidates:
+        if machine.failure_domain not in domains:
+            return machine  # KCP first removes machines that are in none of the Cluster's domains
+
+    candidate_counts = Counter(machine.failure_domain for machine in candidates)
+    machine_counts = Counter(machine.failure_domain for machine in machines)
+
+    def removal_priority(domain: str) -> tuple[int, int, int]:
+        return candidate_counts[domain], machine_counts[domain], domains.index(domain)
+
+    fullest = max(candidate_counts, key=removal_priority)
+    return next(machine for machine in candidates if machine.failure_domain == fullest)
+
+
+def _is_expendable(machine: ControlPlaneMachine, control_plane: ControlPlane) -> bool:
+    """Return whether the control plane can safely lose this Machine.
+
+    It needs at least two other Machines, whose etcd members must be healthy unless etcd is external. The Machine's own
+    health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
+    """
+    peers = [peer for peer in control_plane.machines if peer is not machine]
+    if len(peers) < _MIN_REMAINING_MACHINES or control_plane.state.stale_reason:
+        return False
+    if control_plane.state.external_etcd:
+        return True
+    return all(peer.condition(_ETCD_MEMBER_HEALTHY).status is Ready.TRUE for peer in peers)

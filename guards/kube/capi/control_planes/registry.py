@@ -1,12 +1,15 @@
 """The supported control planes. To add one, list its adapter in ADAPTERS."""
 
+from collections.abc import Callable, Iterable
 from dataclasses import replace
+from typing import TypeVar
 
 from guards.kube.access import MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.kubeadm import KUBEADM, KUBEADM_V1BETA1
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from guards.kube.errors import NotServed
 
 ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA1)
 """All supported adapters, with each kind's preferred API version first."""
@@ -19,6 +22,8 @@ PROVIDERS = tuple(dict.fromkeys([DEFAULT_PROVIDER, *_ADAPTER_PROVIDERS, OTHER_PR
 
 With `other`, the control-plane object is not read, and a run covers only the workers.
 """
+
+T = TypeVar("T")
 
 
 def adapters_for_kind(kind: str) -> tuple[Adapter, ...]:
@@ -60,3 +65,18 @@ def pool_kind(kind: str, provider: str) -> Kind:
 def unsupported_kind_message(kind: str) -> str:
     """Return the message for a control-plane kind without an adapter."""
     return f"{kind} is not a supported control plane (supported: {', '.join(KINDS)})"
+
+
+def request_first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
+    """Call `request` with each adapter, one per API version, until the cluster serves that version. Return the result.
+
+    Raises NotServed if the cluster serves none. API discovery is not used to pick the version: several providers share
+    the API group, so the group may list a version in which this kind does not exist.
+    """
+    errors = []
+    for adapter in adapters:
+        try:
+            return request(adapter)
+        except NotServed as error:
+            errors.append(str(error))
+    raise NotServed("; ".join(dict.fromkeys(errors)))

@@ -4,8 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
-from guards.kube.capi.condition_messages import MAX_REASON_CHARS
-from guards.kube.capi.conditions import get_condition
+from guards.kube.capi.conditions import MAX_REASON_CHARS, control_plane_blocked_reason, get_condition
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
     AnnotationGate,
@@ -20,11 +19,10 @@ from guards.kube.capi.fingerprints import (
     talos_config_differences,
     talos_fingerprints,
 )
-from guards.kube.capi.references import describe_mismatch, parse_reference
-from guards.kube.capi.scaling import control_plane_blocked_reason
+from guards.kube.capi.templates import describe_mismatch, parse_reference
 from guards.kube.fields import get_dict, require_str
 from guards.kube.ports import Object
-from guards.shared.text import printable
+from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 
 CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")

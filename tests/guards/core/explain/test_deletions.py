@@ -11,7 +11,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.teardown import read_teardown
-from guards.shared.remedies import Remedy, Risk
+from guards.shared.messages.remedies import Remedy, Risk
 from tests.support.core.builders import after
 from tests.support.gate.polls import make_poll
 

@@ -9,8 +9,8 @@ from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.repair_attempts import RepairAttempt, attempt_as_remedy
 from guards.core.verdict import Finding
 from guards.shared.check_specs import encode_checks
-from guards.shared.remedies import Risk
-from guards.shared.sentences import format_findings, format_with_remedies
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.sentences import format_findings, format_with_remedies
 from tests.support.core.builders import after
 from tests.support.gate.polls import STATES, cases, machine_of, make_poll, permit, pool_of, record
 from tests.support.rollouts.checked import CHECK

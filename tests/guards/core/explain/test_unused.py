@@ -10,7 +10,7 @@ import pytest
 from guards.core.explain.back_off import expected_back_off
 from guards.core.explain.unused_permits import controller_may_retry, unused_permit_findings
 from guards.kube.capi.control_planes import registry
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import after
 from tests.support.gate.polls import OLD, cases, machine_set, make_poll, override, permit, pool_of
 

@@ -16,7 +16,7 @@ from guards.core.gate.transitions import grant_permits
 from guards.core.invariants.check import Violation, find_permit_violations
 from guards.core.poll import Poll
 from guards.parameters import Scope
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate.polls import (
     NEW,

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.gate import commands
 from guards.core.model import Reference
-from guards.shared.remedies import Purpose, Risk
+from guards.shared.messages.remedies import Purpose, Risk
 from tests.support.core.builders import CP, NOON, machine
 from tests.support.gate.polls import machine_of, make_poll, pool_of, record
 

@@ -14,8 +14,8 @@ from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Ready
 from guards.core.observations import PinnedPool
-from guards.shared.remedies import Risk
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (
     OLD,

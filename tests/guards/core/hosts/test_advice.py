@@ -5,7 +5,7 @@ import pytest
 from guards.core.freed import HostStage
 from guards.core.gate import commands
 from guards.core.hosts import advice
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import CP, LONG_AGO, after
 from tests.support.gate.polls import cases
 from tests.support.hosts.polls import RISK, ROOK, host, poll_with

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.freed import HostStage
 from guards.core.hosts import last_copies
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.gate.polls import cases, heartbeats, with_snapshot
 from tests.support.hosts.polls import RISK, ROOK, host, poll_with
 

@@ -10,7 +10,7 @@ from guards.core.outcomes import PreconditionOutcome
 from guards.core.preconditions.host_supply import host_outcomes
 from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.parameters import Scope
-from guards.shared.sentences import format_with_remedies
+from guards.shared.messages.sentences import format_with_remedies
 from tests.support.core.builders import deleting, machine, old, pool, snapshot, starting
 
 CP, WORKERS = pool(Scope.CONTROL_PLANE), pool(Scope.WORKERS)

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.rollout.rounds import with_rounds
 from guards.parameters import Scope
-from guards.shared.stages import Stage
+from guards.shared.argo.stages import Stage
 from tests.support.gate.polls import make_poll, sets
 from tests.support.hooks.polls import in_round
 

@@ -8,8 +8,8 @@ import pytest
 
 from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
+from guards.kube.api.connect import TokenFile
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.service_account import TokenFile
 from guards.kube.api.sockets import create_pool_manager
 from guards.kube.api.transport import Transport
 from guards.kube.errors import Forbidden, Unreachable

@@ -205,7 +205,7 @@ def test_truncated_page_is_requested_again(client: Client, server: Faulty) -> No
 def test_endless_pagination_fails_at_page_limit(
     client: Client, server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("guards.kube.api.lists.MAX_PAGES", 20)
+    monkeypatch.setattr("guards.kube.api.reader.MAX_PAGES", 20)
     server.script = [reply(200, page(f"m-{n}", token=f"t-{n}")) for n in range(40)]
     with pytest.raises(Unreachable, match="more than 20 pages"):
         names(client)

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.api.lists import MAX_LIST_ATTEMPTS, MAX_PAGES, ContinueTokenExpired, read_pages
+from guards.kube.api.reader import MAX_LIST_ATTEMPTS, MAX_PAGES, ContinueTokenExpired, read_pages
 from guards.kube.api.resource_versions import MAX_LAG_SECONDS, VersionTracker
 from guards.kube.errors import Unreachable, VersionRegressed
 from guards.kube.ports import Object

@@ -13,8 +13,8 @@ from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import find_proxy_in_environment
 from guards.kube.api.transport import ConnectionFailed, Limits, Transport
 from guards.kube.errors import NotConfigured
-from tests.guards.kube.api.test_connect import NOWHERE, kubeconfig
-from tests.guards.kube.api.test_service_account import POD, service_account
+from tests.guards.kube.api.credentials.test_connect import NOWHERE, kubeconfig
+from tests.guards.kube.api.credentials.test_service_account import POD, service_account
 from tests.support.api.canary import plant
 from tests.support.api.faulty import Faulty, reply
 from tests.support.api.tls import HERE, ca_file, context, serving

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from guards.kube.api.calls import RequestSender
-from guards.kube.api.reviews import AccessReviewer
+from guards.kube.api.client import AccessReviewer
 from guards.kube.errors import Unreachable
 from tests.support.api.faulty import Faulty, failure, reply
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.api.retry import Deadline, backoff_seconds, parse_retry_after
+from guards.kube.api.calls import Deadline, backoff_seconds, parse_retry_after
 from guards.kube.api.strict import MAX_JSON_DEPTH, parse_strict_json
 
 

@@ -19,8 +19,8 @@ from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.transport import Limits, Transport
 from guards.kube.errors import Unreachable
 from tests.guards.kube.api.conftest import HASTY, PATIENT, FakeTime
-from tests.guards.kube.api.test_connect import kubeconfig
-from tests.guards.kube.api.test_service_account import service_account
+from tests.guards.kube.api.credentials.test_connect import kubeconfig
+from tests.guards.kube.api.credentials.test_service_account import service_account
 from tests.guards.kube.api.test_writes import WRITES, Write
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty, reply

@@ -9,10 +9,11 @@ from queue import SimpleQueue
 import pytest
 
 from guards.kube.access import CLUSTER, MACHINE, Kind
-from guards.kube.api.changes import COALESCE_SECONDS, ChangedKinds
 from guards.kube.api.transport import Response
 from guards.kube.api.watch import (
+    COALESCE_SECONDS,
     MAX_LINE_BYTES,
+    ChangedKinds,
     Watcher,
     WatchTarget,
     parse_bookmark_version,

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.argo.workflow import derive_run_result
+from guards.kube.argo.run_result import derive_run_result
 from tests.guards.kube.argo.test_outcome import ME
 from tests.support.kube.workflows import GO, OK, node, step, workflow
 

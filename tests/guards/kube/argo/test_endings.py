@@ -4,10 +4,10 @@ from guards.core.request_record import Ending
 from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
-from guards.kube.argo.endings import classify_ending
-from guards.shared.hooks import Phase
+from guards.kube.argo.backstop import classify_ending
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.step_names import APPROVAL_TEMPLATE, WAITING_TEMPLATE
 from guards.shared.naming import STOP_AFTER_MACHINE
-from guards.shared.suspension import APPROVAL_TEMPLATE, WAITING_TEMPLATE
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run
 

@@ -25,9 +25,8 @@ from guards.core.history import (
 )
 from guards.core.verdict import Finding, Result, Wait
 from guards.exits import Exit
-from guards.kube.argo.event_output import read_node_events
-from guards.kube.argo.failures import parse_failure_message
-from guards.kube.argo.workflow import derive_run_result
+from guards.kube.argo.nodes import read_node_events
+from guards.kube.argo.run_result import derive_run_result, parse_failure_message
 from guards.output.event_log import MAX_EVENTS_BYTES, MAX_RETRIED_EVENTS_BYTES, EventLog
 from guards.output.journal import Journal
 from tests.support.core.builders import NOON, after, parameters

@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.replacements import Departure, ReplacementRecords
 from guards.core.rounds import HookRun
-from guards.kube.argo.hook_runs import read_hook_runs
+from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.progress import MAX_ATTEMPTS, mark_progress_complete
 from guards.kube.argo.rounds import (
     MAX_WORKFLOW_BYTES,
@@ -18,9 +18,9 @@ from guards.kube.argo.rounds import (
     read_rounds_state,
 )
 from guards.kube.errors import Conflict, Malformed, NotFound
-from guards.kube.replacements import parse_replacement_records, serialize_replacement_records
-from guards.shared.hooks import encode_hook_inputs
-from guards.shared.remedies import safe_remedy
+from guards.kube.permits import parse_replacement_records, serialize_replacement_records
+from guards.shared.argo.hooks import encode_hook_inputs
+from guards.shared.messages.remedies import safe_remedy
 from tests.support.gate.builders import succeeded
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import BEFORE, END

@@ -7,7 +7,7 @@ import pytest
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.argo.nodes import count_attempts
-from guards.kube.argo.workflow import derive_run_result
+from guards.kube.argo.run_result import derive_run_result
 from guards.kube.errors import Malformed
 from tests.support.core.builders import parameters
 from tests.support.kube.workflows import GO, OK, node, skipped, step, workflow

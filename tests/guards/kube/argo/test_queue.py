@@ -7,9 +7,9 @@ import pytest
 
 from guards.exits import Exit
 from guards.flags import read_parameters
-from guards.kube.argo.queue import find_queue_periods, in_queue_since
+from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.step_results import read_steps
-from guards.kube.argo.workflow import derive_run_result
+from guards.kube.argo.synchronization import find_queue_periods, in_queue_since
 from guards.runner.follower import read_run_result
 from tests.support.status.queue import queued
 from tests.support.status.world import node

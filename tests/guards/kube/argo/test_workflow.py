@@ -15,11 +15,10 @@ import pytest
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
-from guards.kube.argo.failures import parse_failure_message
 from guards.kube.argo.nodes import count_attempts
+from guards.kube.argo.run_result import parse_failure_message, wait_for_run_result
 from guards.kube.argo.run_status import not_running_reason
 from guards.kube.argo.step_results import read_steps
-from guards.kube.argo.workflow import wait_for_run_result
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
 from tests.guards.kube.argo.test_outcome import ME

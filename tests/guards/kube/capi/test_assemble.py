@@ -8,10 +8,9 @@ import pytest
 
 from guards.core.model import Snapshot
 from guards.core.observations import machine_spec
-from guards.kube.capi.assemble import assemble_snapshot
+from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
-from guards.kube.capi.parsed_objects import ParsedObjects
 from guards.kube.capi.rows import (
     parse_control_plane,
     parse_deployment,

@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
 from guards.kube.capi.assemble import assemble_snapshot
-from guards.kube.capi.condition_messages import MAX_CAUSE_CHARS
+from guards.kube.capi.conditions import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.redaction import redact_config
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set

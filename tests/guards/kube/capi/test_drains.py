@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.kube.capi.drains import read_drain_timeout
+from guards.kube.capi.teardown import read_drain_timeout
 from guards.kube.errors import Malformed
 
 WRITTEN: dict[str, tuple[str, dict[str, Any], int | None]] = {

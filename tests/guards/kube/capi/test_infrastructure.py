@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from guards.kube.capi.infrastructure import InfrastructureReader
+from guards.kube.capi.control_plane_reader import InfrastructureReader
 from guards.kube.capi.listings import ObjectCache
 from guards.kube.errors import Forbidden, NotServed, Unreachable
 from guards.kube.rate_limit import RateLimiter

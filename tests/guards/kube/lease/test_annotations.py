@@ -24,12 +24,11 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
-from guards.kube.lease.encoding import MAX_STATE_BYTES, encode_lease_state, fits_in_lease
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import MAX_STATE_BYTES, encode_lease_state, fits_in_lease, parse_lease_state
 from guards.parameters import Scope
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Purpose, Risk, Start
-from guards.shared.stages import Stage
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.stages import Stage
+from guards.shared.messages.remedies import Purpose, Risk, Start
 from tests.support.core.builders import (
     CP,
     HEALTHY_CP,

@@ -12,7 +12,7 @@ import pytest
 from guards.core.lease_state import Action, ActionState
 from guards.exits import Exit
 from guards.kube.access import LEASE
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import parse_lease_state
 from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.stored import StoredObject
 from tests.support.driver import Killed

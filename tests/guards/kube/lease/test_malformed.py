@@ -8,7 +8,7 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.errors import Malformed
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import parse_lease_state
 from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.steps import run_step
 from tests.support.remediation.bench import LEASE_NAME, Bench, next_run

@@ -16,8 +16,7 @@ from guards.core.lease_state import (
     find_budgeted_remediations,
     prune_remediations,
 )
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.rehearsals.scenarios import WORKERS

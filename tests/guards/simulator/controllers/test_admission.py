@@ -7,8 +7,8 @@ import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Conflict, Forbidden, Invalid
+from guards.shared.admission import GATE_LIVE_PREFIX
 from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING
-from guards.shared.policy_reply import GATE_LIVE_PREFIX
 from guards.simulator import LAB, Simulation, faults
 from guards.simulator.controllers.deployments import machine_sets_of
 from tests.support.simulator import permit_edits

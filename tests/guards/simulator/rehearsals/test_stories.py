@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.shared.rules import QUORUM_RULES, REMEDIATION_RULES, RULES
+from guards.shared.messages.rules import QUORUM_RULES, REMEDIATION_RULES, RULES
 from guards.simulator.rehearsals.catalogue import FAULTS
 from tests.guards.simulator.rehearsals.played import story
 from tests.support.simulator.rehearsals import NOT_PLAYED

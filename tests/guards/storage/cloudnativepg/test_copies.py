@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from guards.checks.expression import Expression
+from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import ObjectCheck
-from guards.shared.hooks import Phase
-from guards.shared.remedies import Risk
-from guards.shared.sentences import format_with_remedies
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import NodeHold, StorageReport, copies_of

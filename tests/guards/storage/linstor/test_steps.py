@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from guards.exits import Exit
-from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
-from guards.shared.remedies import Risk
+from guards.shared.argo.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
+from guards.shared.messages.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.linstor import steps

@@ -3,8 +3,8 @@
 import pytest
 
 from guards.kube.errors import Forbidden
-from guards.shared.remedies import Risk
-from guards.shared.sentences import format_with_remedies
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.storage import Disks
 from guards.storage.copies import copies_of
 from guards.storage.longhorn.reading import SETTING

@@ -26,7 +26,7 @@ from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.connect import connect
 from guards.kube.errors import NotServed
 from guards.kube.ports import Object
-from guards.shared.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
+from guards.shared.argo.hooks import GONE_AT_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage.executor import RETRY_PAUSE_SECONDS

@@ -9,7 +9,7 @@ import pytest
 
 from ci.ceph.cluster import ROOT
 from guards.kube.errors import Forbidden
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from guards.shared.storage import Disks
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.rook.copies import copies

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.shared.remedies import Purpose, Risk
+from guards.shared.messages.remedies import Purpose, Risk
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity, find_capacity_shortage
 from guards.storage.pod import MAX_MESSAGE_LENGTH

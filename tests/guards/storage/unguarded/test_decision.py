@@ -6,8 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from guards.shared.check_specs import Check, PrometheusCheck
-from guards.shared.storage import Disks, StorageEntry, StorageKind
-from guards.shared.volumes import Data, VolumeDeclaration
+from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration
 from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import may_be_lost

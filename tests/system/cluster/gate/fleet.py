@@ -13,8 +13,8 @@ from typing import Any
 
 import yaml
 
+from guards.shared.admission import GATE_LIVE_PREFIX
 from guards.shared.naming import permit_name
-from guards.shared.policy_reply import GATE_LIVE_PREFIX
 from tests.system.cluster.gate.judge import KINDS, UNGATED, judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab
 from tests.system.cluster.gate.provision import RESTRICTED, _apply_namespace, _install, without_installation

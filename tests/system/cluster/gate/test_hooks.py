@@ -10,7 +10,7 @@ import pytest
 
 from ci.cluster import network
 from guards.runner.follower import read_run_result
-from guards.shared.hooks import HOOK_INPUTS
+from guards.shared.argo.hooks import HOOK_INPUTS
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.hooked import AWKWARD, LOGGED, calls, direct, hooks

@@ -8,12 +8,12 @@ import os
 from datetime import timedelta
 
 from guards.kube import rate_limit
-from guards.kube.api import changes
+from guards.kube.api import watch
 from guards.kube.api.clock import ServerClock
 from guards.shared import naming
 
 naming.TALOS_FOLDER = naming.NOTIFY_FOLDER = os.environ["FOLDER_OF_THE_TEST"]
-changes.COALESCE_SECONDS = 0.01
+watch.COALESCE_SECONDS = 0.01
 rate_limit.READ_RATE = rate_limit.LIST_RATE = rate_limit.WATCH_RATE = (1_000_000, 1)
 
 _observe = ServerClock.update_offset

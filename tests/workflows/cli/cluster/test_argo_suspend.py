@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.kube.argo.approvals import read_given_approvals
+from guards.kube.argo.suspensions import read_given_approvals
 from guards.runner.follower import WorkflowFollower
 from tests.support.cli.approvals import suspend as wait_for_approval
 from tests.support.cli.enforced import FIRST, Enforced

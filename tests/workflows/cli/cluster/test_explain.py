@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.policy_reply import GATE_LIVE_PREFIX
+from guards.shared.admission import GATE_LIVE_PREFIX
 from guards.simulator import faults
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import CHECKS, apply, supervise

@@ -9,7 +9,7 @@ from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.output.event_log import encode_event
-from guards.shared.remedies import Remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.simulator import faults
 from guards.simulator.wire import machines
 from tests.support.cli.enforced import FIRST, Enforced

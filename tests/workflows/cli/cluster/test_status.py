@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 
 from guards.core.lease_state import LastRun, LeaseState, ReplacementDurations
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.lease.encoding import encode_lease_state
+from guards.kube.lease.annotations import encode_lease_state
 from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.cli.fakeapi import kubeconfig

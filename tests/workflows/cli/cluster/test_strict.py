@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.strict import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
+from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from tests.support.cli.doctor import Change, problems
 from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.enforced import FIRST, Enforced

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.shared.hooks import Phase
-from guards.shared.semaphore import QUEUE_TEMPLATES
+from guards.shared.argo.hooks import Phase
+from guards.shared.argo.step_names import QUEUE_TEMPLATES
 from tests.compat.programs import own_steps
 from tests.support.export.hooked import EXAMPLE, NOTIFY
 from tests.workflows.manifests.reading import STEPS, Template, names, part, steps

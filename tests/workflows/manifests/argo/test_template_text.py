@@ -14,7 +14,7 @@ import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from guards.shared.hooks import Phase
+from guards.shared.argo.hooks import Phase
 from tests.support.export import kustomized
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
 from tests.workflows.manifests.reading import names, part, texts

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, ROOT, by_name, written
 from workflows import Site, SiteError, export
 from workflows.exporter.hook_notes import collect_hook_warnings

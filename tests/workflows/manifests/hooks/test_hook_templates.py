@@ -15,7 +15,7 @@ import yaml
 from hera.shared import global_config
 from hera.workflows import Container, Steps, Workflow, script
 
-from guards.shared.hooks import HOOK_INPUTS, Phase
+from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, by_name, named, written
 from workflows import Hook, Site, SiteError, hera_workflow_template
 from workflows.manifests.hooks import templates

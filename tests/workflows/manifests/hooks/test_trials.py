@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from guards.kube.access import READ_VERBS
-from guards.shared.trials import TrialMethod, parse_trials
+from guards.shared.argo.trials import TrialMethod, parse_trials
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY
 from tests.support.export.trials import OWN, drill_of, site_with
 from tests.workflows.manifests.reading import names

@@ -18,7 +18,7 @@ from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import deleting, machine
 from tests.support.gate.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal
 

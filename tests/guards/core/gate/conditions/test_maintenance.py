@@ -6,7 +6,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 
 MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"has_paused_condition": True}

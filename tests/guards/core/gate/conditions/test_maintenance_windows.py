@@ -21,7 +21,7 @@ from guards.core.gate.machines.prediction import predict_removals
 from guards.core.observations import ClockRecord
 from guards.core.rounds import Preparation
 from guards.shared.check_specs import encode_checks
-from guards.shared.remedies import Risk
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of

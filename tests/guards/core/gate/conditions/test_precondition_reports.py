@@ -15,8 +15,8 @@ from guards.core.gate.conditions.preconditions import (
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.verdict import Wait
+from guards.shared.messages.remedies import Risk
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import Risk
 from tests.support.gate.polls import OLD, make_poll, pool_of, sets
 from tests.support.gate.preconditions import with_results
 

@@ -8,8 +8,8 @@ from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import is_named_retry, is_retried
 from guards.core.readings import CheckReading
 from guards.core.rounds import Round
+from guards.shared.argo.stages import Stage
 from guards.shared.check_specs import encode_checks
-from guards.shared.stages import Stage
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record, with_snapshot
 

@@ -7,8 +7,8 @@ import pytest
 from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
+from guards.shared.messages.remedies import Purpose, Risk, Step
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import Purpose, Risk, Step
 from tests.support.gate.polls import OBSERVED, OLD, cases, machine_of, make_poll, pool_of
 from tests.support.gate.preconditions import with_results
 

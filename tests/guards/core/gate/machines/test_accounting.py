@@ -7,7 +7,7 @@ import pytest
 from guards.core.gate.machines import accounting, attribution
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.permits import Gate
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 from tests.support.core.builders import after
 from tests.support.gate import polls
 from tests.support.gate.polls import (

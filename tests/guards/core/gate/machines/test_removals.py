@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 from tests.support.gate.polls import (
     OLD,
     cases,

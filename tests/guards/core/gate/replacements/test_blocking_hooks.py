@@ -11,7 +11,7 @@ from guards.core.gate.replacements.hooks import find_missing_hooks, needs_new_ho
 from guards.core.replacements import Departure
 from guards.core.rounds import Preparation, describe_suspected_hooks
 from guards.core.verdict import Wait
-from guards.shared.stages import Stage
+from guards.shared.argo.stages import Stage
 from tests.support.gate.builders import (
     W_2,
     W_3,

@@ -18,7 +18,7 @@ from guards.core.replacements import Departure
 from guards.core.rollout.tracking.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
-from guards.shared.stages import Stage
+from guards.shared.argo.stages import Stage
 from tests.support.core.builders import machine
 from tests.support.gate.builders import (
     CP_2,

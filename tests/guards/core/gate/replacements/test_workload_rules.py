@@ -45,7 +45,7 @@ from guards.core.workloads import (
     WorkloadReadings,
 )
 from guards.parameters import Scope
-from guards.shared.remedies import Risk, safe_remedy
+from guards.shared.messages.remedies import Risk, safe_remedy
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened, removal
 from tests.support.gate.polls import (

@@ -9,7 +9,7 @@ import pytest
 from guards.core.model import Machine
 from guards.core.observations import LifecycleStage, Milestone, PinnedPool
 from guards.core.rollout.rules.counts import count_budgets, count_other_scope
-from guards.shared.strict import ScaleDownGatedPools
+from guards.shared.admission import ScaleDownGatedPools
 from tests.support.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
 from tests.support.gate.builders import W_2, W_3, ago, hostless, make_poll
 from tests.support.gate.polls import with_gate

@@ -10,8 +10,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Snapshot
 from guards.core.run_state import record_action_as_progress
 from guards.exits import Exit
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, old, pool, snapshot, starting
 from tests.support.core.outages import Step
 

@@ -16,8 +16,7 @@ from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
-from guards.kube.lease.encoding import encode_lease_state
-from guards.kube.lease.parsing import parse_lease_state
+from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.parameters import SCOPES, Scope
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
 from tests.support.core.outages import NAMES, Step, cluster, make_poll

@@ -1,0 +1,58 @@
+"""Build the `capi-rollout` and kubectl commands that messages suggest.
+
+Custom kinds have their full names, because kubectl resolves a name without a group to the first group that has it.
+With Tinkerbell installed, for example, `machine` is a BMC. Built-in kinds need no group, because kubectl prefers them.
+"""
+
+import re
+
+PROGRAM = "capi-rollout"
+"""The name of the installed CLI, as used in suggested commands.
+
+If the CLI was started under another name, its terminal output shows that name.
+"""
+MODULE_COMMAND = "python -m workflows"
+"""The command that runs the CLI from a Git clone. Messages stored by earlier releases use this form."""
+
+CLUSTERS = "clusters.cluster.x-k8s.io"
+MACHINES = "machines.cluster.x-k8s.io"
+MACHINE_SETS = "machinesets.cluster.x-k8s.io"
+MACHINE_DEPLOYMENTS = "machinedeployments.cluster.x-k8s.io"
+MACHINE_HEALTH_CHECKS = "machinehealthchecks.cluster.x-k8s.io"
+ROLLOUT_PERMITS = "rolloutpermits.capi-rollout.github.io"
+WORKFLOWS = "workflows.argoproj.io"
+WORKFLOW_TEMPLATES = "workflowtemplates.argoproj.io"
+CRON_WORKFLOWS = "cronworkflows.argoproj.io"
+EVENT_BUSES = "eventbus.argoproj.io"
+EVENT_SOURCES = "eventsources.argoproj.io"
+SENSORS = "sensors.argoproj.io"
+CEPH_CLUSTERS = "cephclusters.ceph.rook.io"
+LINSTOR_SATELLITES = "linstorsatellites.piraeus.io"
+
+
+def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
+    """Return a `capi-rollout VERB --cluster NAME` command line to suggest to the user.
+
+    An empty namespace or flag is left out.
+    """
+    words = [PROGRAM, verb, f"--cluster {cluster}"]
+    if namespace:
+        words.append(f"--cluster-namespace {namespace}")
+    words += flags
+    return " ".join(word for word in words if word)
+
+
+def reword_for_python_api(message: str) -> str:
+    """Return an error message with the Python API's argument names in place of the CLI's flags."""
+    # `pass --context NAME` becomes `pass context`. A flag within a suggested kubectl command stays as it is.
+    message = re.sub(r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?", r"\1\2", message)
+    message = re.sub(r"pass -n$", "pass namespace", message)
+    # `clusterName (--cluster-name): is required` becomes `clusterName: is required`.
+    return re.sub(r" \(--[a-z-]+\):", ":", message)
+
+
+def pool_resource_name(kind: str) -> str:
+    """Return the full name of a pool's kind, which is MachineDeployment or a control plane."""
+    if kind == "MachineDeployment":
+        return MACHINE_DEPLOYMENTS
+    return f"{kind.lower()}s.controlplane.cluster.x-k8s.io"

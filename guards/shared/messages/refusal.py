@@ -1,0 +1,37 @@
+"""The output in which a failed storage step passes its cause and its remedies to the run, as data.
+
+A storage step runs as a hook, in a pod of its own. If it refuses to continue, Argo records only a text message, in
+which the run cannot tell the cause from the commands. The step therefore also writes both as JSON to an output
+parameter.
+"""
+
+from dataclasses import dataclass
+
+from pydantic import TypeAdapter, ValidationError
+
+from guards.shared.messages.remedies import Remedy
+
+REFUSAL_OUTPUT = "refusal"
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Why a storage step has failed, and what an operator can do. Workflows store the field names, so keep them."""
+
+    cause: str
+    remedies: tuple[Remedy, ...]
+
+
+def encode_refusal(refusal: Refusal) -> str:
+    return TypeAdapter(Refusal).dump_json(refusal).decode()
+
+
+def parse_refusal(text: str) -> Refusal | None:
+    """Parse the output parameter. Return None if it is empty or has another format.
+
+    A user's hook may have an unrelated output that is also named `refusal`.
+    """
+    try:
+        return TypeAdapter(Refusal).validate_json(text) if text else None
+    except ValidationError:
+        return None
