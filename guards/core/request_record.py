@@ -248,10 +248,14 @@ def with_stop(record: RequestRecord, at: datetime, snapshot: Snapshot | None = N
 
 
 def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool's spec is certainly newer than a stop that is noticed late, such as Argo's Terminate.
+    """Return whether the pool's spec seems newer than a stop that is noticed late, such as Argo's Terminate.
 
-    That is so if the pool was edited once since the run began, after the stop, and now has another spec. After two
-    edits, the first may have been the spec that was stopped, and the second only a change of `replicas`.
+    That is assumed if the pool was edited once since `request.pools` noted it, has another spec, and has a
+    `spec_changed_at` after the stop. After two edits, the first may have been the spec that was stopped, and the second
+    only a change of `replicas`.
+
+    It is no proof, because a new label moves `spec_changed_at` too. `with_observed_specs` rules that mistake out only
+    for the specs that the run has observed.
     """
     if record.request is None or pool.reference not in record.request.pools:
         return False
@@ -263,7 +267,8 @@ def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot,
 def with_observed_specs(record: RequestRecord, snapshot: Snapshot, generations: Mapping[str, int]) -> RequestRecord:
     """Note the current specs that the request's run has observed, given their generations by pool UID.
 
-    Those are older than its stop, even if a new label has moved `Pool.spec_changed_at` since.
+    This only informs `_got_new_spec_after`: those specs are older than the run's stop, even if a new label has moved
+    `Pool.spec_changed_at` since.
     """
     if record.request is None:
         return record

@@ -21,14 +21,10 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 
-DEFAULT_SYNC_PERIOD = timedelta(minutes=10)
-"""The default sync period of Cluster API's controllers. A resync ends any back-off."""
-MAX_BACK_OFF = timedelta(minutes=17)
-"""The upper bound for a controller's back-off: controller-runtime waits at most 1,000 s after a rejected write."""
-SYNC_JITTER_FACTOR = 1.1
-"""The factor by which controller-runtime may lengthen the sync period: up to a tenth."""
-RECONCILE_DELAY = timedelta(seconds=24)
-"""The estimated time from a controller's resync until it has reconciled the object."""
+DEFAULT_SYNC_PERIOD = timedelta(minutes=10)  # that of Cluster API's controllers; a resync ends any back-off
+MAX_BACK_OFF = timedelta(minutes=17)  # controller-runtime waits at most 1,000 s after a rejected write
+SYNC_JITTER_FACTOR = 1.1  # controller-runtime may lengthen the sync period by up to a tenth
+RECONCILE_DELAY = timedelta(seconds=24)  # the estimated time from a resync until the object is reconciled
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
 
@@ -71,9 +67,8 @@ def _sync_period(poll: Poll, pool: Pool) -> timedelta:
 def short_window_findings(poll: Poll, pool: Pool) -> Iterator[Finding]:
     """Warn if the maintenance windows are too short for the controller's retry back-off plus one replacement.
 
-    Every window could then pass without a machine being replaced.
-
     Between windows, the gate rejects the controller's removals, so it may still be backing off when the next one opens.
+    Every window could then pass without a machine being replaced.
     """
     delay = expected_back_off(poll, pool)
     if not next_permit_period(poll, pool):

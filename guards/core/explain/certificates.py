@@ -28,14 +28,10 @@ class CertificateRotation:
     """The pending replacement of control-plane machines whose certificates have a known expiry."""
 
     pool: Pool
-    expires_at: datetime
-    """The earliest expiry among those machines."""
-    is_due: bool
-    """Whether the expiry is near enough to report. In an ordinary upgrade, it is usually months away."""
-    is_late: bool
-    """Whether a machine would be replaced too late, given only the maintenance windows and the timed waits."""
-    message: str
-    """The status message, such as "the certificates of cp-1 expire at ... unless it is replaced"."""
+    expires_at: datetime  # the earliest among those machines
+    is_due: bool  # near enough to report; in an ordinary upgrade, the expiry is usually months away
+    is_late: bool  # a machine would be replaced too late, given only the maintenance windows and the timed waits
+    message: str  # such as "the certificates of cp-1 expire at ... unless it is replaced"
 
 
 def find_held_rotation(poll: Poll) -> CertificateRotation | None:

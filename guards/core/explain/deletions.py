@@ -84,8 +84,7 @@ def _stuck_threshold(poll: Poll, machine: Machine) -> timedelta:
 class StageAdvice(NamedTuple):
     """The explanation of one stage of a deletion."""
 
-    awaited: str
-    """What the deletion waits for, such as "the drain of Node w-1"."""
+    awaited: str  # such as "the drain of Node w-1"
     remedies: list[Remedy]
 
 
@@ -155,22 +154,6 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
     return any(part in hook for part in _ETCD_HOOKS)
 
 
-def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdvice:
-    """Describe an infrastructure object whose provider does not release it, as when its host has died.
-
-    A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
-    object, such as a MetalMachine. The operator can either fix what blocks the provider, or abandon the host and remove
-    the finalizer by hand.
-
-    A `Teardown` describes the deletion in progress. It names the infrastructure object, and has the providerID from
-    which the host's own object, a Server or a BareMetalHost, is found.
-    """
-    awaited = f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer"
-    remedies = [_investigation_remedy(poll, machine, teardown)]
-    remedies += _abandon_host_remedies(poll, machine, teardown)
-    return StageAdvice(awaited, remedies)
-
-
 def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> StageAdvice:
     config = teardown.bootstrap_ref
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
@@ -203,29 +186,32 @@ def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
     return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
 
 
-_STAGES: Mapping[str, Callable[[Poll, Machine, Teardown], StageAdvice]] = {
-    "WaitingForPreDrainHook": _explain_hooks,
-    "DrainingNode": _explain_drain,
-    "WaitingForVolumeDetach": _explain_volume_detach,
-    "WaitingForPreTerminateHook": _explain_hooks,
-    "WaitingForInfrastructureDeletion": _explain_infrastructure,
-    "WaitingForBootstrapDeletion": _explain_bootstrap,
-    "DeletingNode": _explain_node_deletion,
-}
-"""The stages of a deletion, by the reason of the Machine's Deleting condition."""
-
-
 @dataclass(frozen=True, slots=True)
 class _ProviderAdvice:
     """What differs between infrastructure providers."""
 
-    investigate: Remedy
-    """How to find out why the provider does not release the host."""
+    investigate: Remedy  # how to find out why the provider does not release the host
     retire: Step
     """What keeps the provider from giving the host to another Machine, and from powering it on.
 
     It also frees the host's object from its owner, or the garbage collector deletes it with the infrastructure object.
     """
+
+
+def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdvice:
+    """Describe an infrastructure object whose provider does not release it, as when its host has died.
+
+    A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
+    object, such as a MetalMachine. The operator can either fix what blocks the provider, or abandon the host and remove
+    the finalizer by hand.
+
+    A `Teardown` describes the deletion in progress. It names the infrastructure object, and has the providerID from
+    which the host's own object, a Server or a BareMetalHost, is found.
+    """
+    awaited = f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer"
+    remedies = [_investigation_remedy(poll, machine, teardown)]
+    remedies += _abandon_host_remedies(poll, machine, teardown)
+    return StageAdvice(awaited, remedies)
 
 
 def _investigation_remedy(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
@@ -307,7 +293,6 @@ def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
     """Return the advice for a host of Metal3.
 
     Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
-
     The operator therefore pauses the host, so that it is neither reconciled nor chosen for another machine.
 
     Before version 1.14, the Metal3Machine owns the BareMetalHost, so the garbage collector would delete the host and
@@ -322,3 +307,15 @@ def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
         investigate=inspection_remedy(repair, f"{kubectl} describe {host}"),
         retire=Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
     )
+
+
+_STAGES: Mapping[str, Callable[[Poll, Machine, Teardown], StageAdvice]] = {
+    "WaitingForPreDrainHook": _explain_hooks,
+    "DrainingNode": _explain_drain,
+    "WaitingForVolumeDetach": _explain_volume_detach,
+    "WaitingForPreTerminateHook": _explain_hooks,
+    "WaitingForInfrastructureDeletion": _explain_infrastructure,
+    "WaitingForBootstrapDeletion": _explain_bootstrap,
+    "DeletingNode": _explain_node_deletion,
+}
+"""The stages of a deletion, by the reason of the Machine's Deleting condition."""

@@ -27,7 +27,6 @@ from guards.shared.messages.remedies import Purpose, multi_command_remedy
 from guards.shared.messages.text import printable
 
 _MAX_OVERRIDE_NOTE_LENGTH = 200  # an override's author and reason are free text
-
 _MAX_OUTLINE_ENTRIES = 3
 
 
@@ -50,46 +49,6 @@ def report_gate_state(poll: Poll) -> Iterator[Finding]:
     yield from _override_findings(poll)
     yield from manual_repair_findings(poll)
     yield from _unpermitted_findings(poll)
-
-
-def _uncompared_workload_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield what `preconditions.workloads` does not cover in the replacements in progress."""
-    if not poll.parameters.compares_workloads:
-        return
-    for record in open_replacements(poll):
-        if record.removal_started_at is None or record.is_scale_down:
-            continue
-        baseline = record.workload_baseline
-        if baseline is None:
-            yield Finding("baseline", f"{record.name} has no baseline, so its workloads are not compared")
-        elif not baseline.was_read:
-            yield Finding("baseline", f"{record.name} has no baseline, so only the control plane's pods are compared")
-        elif baseline.omitted_count:
-            yield Finding("baseline", f"{baseline.omitted_count} further workloads of {record.name} are not compared")
-
-
-def _override_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield who has opened the gate, and how to close it."""
-    for override in gate_of(poll.snapshot).overrides:
-        # An override for a single removal is not worth reporting once it can no longer be used.
-        if override.kind in (MACHINE, MACHINE_SET) and override.as_permit not in usable_permits(poll):
-            continue
-
-        author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
-        text = f"opened{override.expiry_suffix} by {author_and_reason}"
-        command = commands.cli(poll, "gate close")
-        close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
-        yield Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
-
-
-def _unpermitted_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield the removals and in-place updates that the gate has not permitted."""
-    for machine in find_unpermitted_removals(poll.snapshot):
-        causes = "expected after a manual delete or a remediation; otherwise the gate was bypassed"
-        yield Finding("unpermitted", f"is being removed without a permit: {causes}", f"Machine {machine.name}")
-    for machine in find_unpermitted_updates(poll.snapshot):
-        text = "is being updated in place without a permit"
-        yield Finding("unpermitted", text, subject=f"Machine {machine.name}", remedies=(commands.CHECK_INSTALLATION,))
 
 
 def summarize_gate(poll: Poll, limit: int = sentences.UNLIMITED) -> str:
@@ -117,12 +76,10 @@ def _pool_status(pool_plan: PoolGatePlan) -> Finding:
 
     removal = pool_plan.removals[0]
     is_plural = len(removal.machines) > 1
-    is_gate_ineffective = blocker.rule == "gate"
-    is_overridden = blocker.rule == "override"
-    if is_gate_ineffective and not pool.ungated_reason:
+    if blocker.rule == "gate" and not pool.ungated_reason:
         # Without a RolloutPermit the policy rejects every removal, but the policy may be missing too.
         verb = "get no permit" if is_plural else "gets no permit"
-    elif is_gate_ineffective or is_overridden:  # the run cannot prevent the removal
+    elif blocker.rule in ("gate", "override"):  # the run cannot prevent the removal
         verb = "go next" if is_plural else "goes next"
     else:
         verb = "are held" if is_plural else "is held"
@@ -164,3 +121,43 @@ def _replacement_findings(poll: Poll) -> Iterator[Finding]:
         if record.removal_started_at:
             subject = str(find_record_pool(poll, record) or record.pool_key)
             yield Finding("replacement", f"{record} is open, and waits for {record.wait_message}", subject=subject)
+
+
+def _uncompared_workload_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield what `preconditions.workloads` does not cover in the replacements in progress."""
+    if not poll.parameters.compares_workloads:
+        return
+    for record in open_replacements(poll):
+        if record.removal_started_at is None or record.is_scale_down:
+            continue
+        baseline = record.workload_baseline
+        if baseline is None:
+            yield Finding("baseline", f"{record.name} has no baseline, so its workloads are not compared")
+        elif not baseline.was_read:
+            yield Finding("baseline", f"{record.name} has no baseline, so only the control plane's pods are compared")
+        elif baseline.omitted_count:
+            yield Finding("baseline", f"{baseline.omitted_count} further workloads of {record.name} are not compared")
+
+
+def _override_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield who has opened the gate, and how to close it."""
+    for override in gate_of(poll.snapshot).overrides:
+        # An override for a single removal is not worth reporting once it can no longer be used.
+        if override.kind in (MACHINE, MACHINE_SET) and override.as_permit not in usable_permits(poll):
+            continue
+
+        author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
+        text = f"opened{override.expiry_suffix} by {author_and_reason}"
+        command = commands.cli(poll, "gate close")
+        close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
+        yield Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
+
+
+def _unpermitted_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the removals and in-place updates that the gate has not permitted."""
+    for machine in find_unpermitted_removals(poll.snapshot):
+        causes = "expected after a manual delete or a remediation; otherwise the gate was bypassed"
+        yield Finding("unpermitted", f"is being removed without a permit: {causes}", f"Machine {machine.name}")
+    for machine in find_unpermitted_updates(poll.snapshot):
+        text = "is being updated in place without a permit"
+        yield Finding("unpermitted", text, subject=f"Machine {machine.name}", remedies=(commands.CHECK_INSTALLATION,))

@@ -136,12 +136,8 @@ def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
 
 def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
     """Return the advice to delete the Machine by hand. `condition` says when, as in "if cp-1 does not recover"."""
-    return Finding(
-        "manual-delete",
-        cause,
-        subject=f"Machine {machine.name}",
-        remedies=(manual_delete_remedy(poll, machine, condition),),
-    )
+    remedy = manual_delete_remedy(poll, machine, condition)
+    return Finding("manual-delete", cause, subject=f"Machine {machine.name}", remedies=(remedy,))
 
 
 def _last_copy_note(poll: Poll) -> str:

@@ -18,8 +18,7 @@ from guards.shared.check_specs import decode_checks
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import is_waived
 
-_EVERY_POOL = ""
-"""The pool key of a setting that applies to all pools."""
+_EVERY_POOL = ""  # the pool key of a setting that applies to all pools
 
 
 def unused_name_findings(poll: Poll) -> Iterator[Finding]:
@@ -73,8 +72,7 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
 
     worker_pool_names = [pool.name for pool in poll.snapshot.pools_in_scope(Scope.WORKERS)]
     for consequence, keys in keys_by_consequence.items():
-        unknown_keys = set(keys) - known_keys
-        for key in sorted(unknown_keys):
+        for key in sorted(set(keys) - known_keys):
             name = pool_name(key)
             hint = did_you_mean(name, worker_pool_names)
             yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {consequence}{hint}")
@@ -83,7 +81,6 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
 def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each waiver `RULE/NAME` whose name matches no outcome of that rule.
 
-    A waiver tells the run to ignore a precondition (RULE) that one object (NAME) fails.
     Rules that were not evaluated at this poll are skipped.
     """
     if not poll.parameters.waive or not pools_to_replace(poll.snapshot):

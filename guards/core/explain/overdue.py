@@ -3,8 +3,8 @@
 For example, if a health check has been failing since the last replacement, the operator can fix what the check
 reports, retry the successor, or as a last resort skip the wait.
 
-A replacement is open until its new machine (the successor) has passed its checks and hooks. A wait delays either the
-completion of a replacement, which a skip ends, or the next removal, which an override of the gate lets through.
+A wait delays either the completion of a replacement, which a skip ends, or the next removal, which an override of the
+gate lets through.
 """
 
 from collections.abc import Iterator
@@ -24,8 +24,7 @@ from guards.core.verdict import Wait
 from guards.shared.messages.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
 from guards.shared.messages.rules import look_up_rule
 
-_MAX_REPLACEMENTS_IN_WARNING = 2
-"""For how many open replacements the override's warning lists what would be skipped."""
+_MAX_REPLACEMENTS_IN_WARNING = 2  # for how many the override's warning lists what would be skipped
 
 
 def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:

@@ -33,8 +33,7 @@ class RepairAttempt:
     """A repair run that is aimed at some machines of one pool, and what the operator does before it."""
 
     pool: Pool
-    targets: tuple[Machine, ...] = ()
-    """The failed machines that the run is to remove."""
+    targets: tuple[Machine, ...] = ()  # the failed machines that the run is to remove
     replica_delta: int = 0
     """The number that the operator adds to the pool's `replicas`.
 
@@ -52,8 +51,7 @@ class RepairAttempt:
     While such a replacement is open, the gate wants its failed successor removed first, but Cluster API asks for an
     older machine.
     """
-    marks_targets: bool = False
-    """Whether the targets, and no other machines of the pool, first get the `delete-machine` annotation."""
+    marks_targets: bool = False  # the targets, and no other machines of the pool, first get `delete-machine`
 
     @property
     def scales_down(self) -> bool:
@@ -148,8 +146,8 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
 
     For example: "if the data of w-1 exists elsewhere, make w-1 go first", and then "start a repair run to replace w-1".
 
-    The "targets" are the machines that the run is to remove. `last_copy_names` lists those that may have the only copy
-    of some data. The operator must accept their loss by naming them with `--machine`.
+    `last_copy_names` lists the targets that may have the only copy of some data. The operator must accept their loss by
+    naming them with `--machine`.
     """
     simulated_poll, scaled_pool = simulate_attempt(poll, attempt)
     last_copy_names = simulated_poll.parameters.repair_machines

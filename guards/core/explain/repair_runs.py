@@ -34,10 +34,8 @@ from guards.core.replacements import Replacement
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
 
-_MAX_OFFERS = 3
-"""How many alternative repair runs the operator is shown at most."""
-_Targets = tuple[Machine, ...]
-"""The failed machines that one attempt is to remove. Either all of them may have data, or none has."""
+_MAX_OFFERS = 3  # how many alternative repair runs the operator is shown
+_Targets = tuple[Machine, ...]  # the failed machines of one attempt: either all may have data, or none has
 
 
 def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:

@@ -75,14 +75,6 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
     return tuple(dict.fromkeys(remedies))
 
 
-def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
-    """Return the remedy that lets Cluster API create missing workers during the control plane's upgrade, if any."""
-    for pool in poll.snapshot.pools:
-        if count_blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
-            return [commands.skip_upgrade_wait_remedy(poll, pool)]
-    return []
-
-
 def with_revert_retry(poll: Poll, new_run_finding: Finding) -> Finding:
     """Return the finding that asks for a new run after a commit, with a retry as its first remedy if one is needed.
 
@@ -97,6 +89,14 @@ def with_revert_retry(poll: Poll, new_run_finding: Finding) -> Finding:
         return replace(new_run_finding, key=NO_FAILING_CHECK)
     retries = [retry for retry in suggest_retries(poll, failing_records) if retry.finishes_a_revert]
     return replace(new_run_finding, remedies=(*retries, *new_run_finding.remedies))
+
+
+def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
+    """Return the remedy that lets Cluster API create missing workers during the control plane's upgrade, if any."""
+    for pool in poll.snapshot.pools:
+        if count_blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
+            return [commands.skip_upgrade_wait_remedy(poll, pool)]
+    return []
 
 
 def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
@@ -150,8 +150,7 @@ def _prepare_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machi
 class _RevertPlan(NamedTuple):
     """How to undo the faulty change (step 1), and whether the successor must also be taken down (step 3)."""
 
-    commits: list[str]
-    """The changes to make in git, each worded as an instruction."""
+    commits: list[str]  # the changes to make in git, each worded as an instruction
     needs_shutdown: bool
 
 
@@ -237,9 +236,8 @@ def _marking_steps(poll: Poll, replacement: Replacement, pool: Pool, successor: 
         if sibling is not successor and sibling.machine_set_uid == successor.machine_set_uid
     ]
     text = f"make {successor.name} go first"
-    if (
-        replacement.is_in_place
-    ):  # the annotation survives the update, and the provider would then keep picking this machine
+    # The annotation survives an in-place update, and the provider would then keep picking this machine.
+    if replacement.is_in_place:
         text += ", and remove the annotation once its update has begun"
     steps = []
     if siblings and not successor.has_delete_annotation:

@@ -2,8 +2,6 @@
 
 A replacement whose hook or check never passes stays open, and holds the next machine. With `capi-rollout gate skip`, an
 operator can drop only its pending hooks, drop only its wait for the workloads, or close the whole record.
-
-A record is the entry in the RolloutPermit that tracks one replacement. The successor is its new machine.
 """
 
 from collections.abc import Iterator
@@ -26,16 +24,6 @@ from guards.core.wording import join_machine_names
 from guards.shared.messages.remedies import Remedy, Risk
 
 
-def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:
-    """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
-    for stored_record in gate_of(poll.snapshot).records.replacements:
-        if stored_record.name != record.name:
-            continue
-        if stored_record.removed_machine_name == record.removed_machine_name and stored_record.removal_started_at:
-            return stored_record
-    return None
-
-
 def skip_or_close_remedies(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     """Return the remedies that skip a replacement's hooks or workloads, or close it, each with what it discards."""
     successor = find_successor(poll, record)
@@ -52,6 +40,16 @@ def skip_or_close_remedies(poll: Poll, record: Replacement) -> tuple[Remedy, ...
     if needs_workload_comparison(poll, record) and record.available_at:
         partial_skips.append(skip_workloads_remedy(poll, record))
     return (*partial_skips, close_record_remedy(poll, record))
+
+
+def find_stored_record(poll: Poll, record: Replacement) -> Replacement | None:
+    """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
+    for stored_record in gate_of(poll.snapshot).records.replacements:
+        if stored_record.name != record.name:
+            continue
+        if stored_record.removed_machine_name == record.removed_machine_name and stored_record.removal_started_at:
+            return stored_record
+    return None
 
 
 def close_record_remedy(poll: Poll, record: Replacement) -> Remedy:
@@ -79,8 +77,8 @@ def close_record_remedy(poll: Poll, record: Replacement) -> Remedy:
 def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
     """Return the machines outside this replacement that are down and may hold data.
 
-    A machine counts even if `RunState.last_copies` lists it. The `explain` command computes that list without storing
-    it, so a later run may not know of the machine.
+    A machine counts even if `RunState.last_copy_names` lists it. The `explain` command computes that list without
+    storing it, so a later run may not know of the machine.
     """
     machines = []
     for machine in down_machines_with_data(poll):

@@ -34,13 +34,7 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
         is_setup_failure = outcome.rule == "storage-setup" and outcome.status is Status.FAILED
         if is_setup_failure and key not in wait_keys and key not in findings:
             text = f"will be held when its turn comes: {outcome.message}"
-            findings[key] = Finding(
-                outcome.rule,
-                text,
-                subject=outcome.pool_reference,
-                remedies=outcome.remedies,
-                key=key,
-            )
+            findings[key] = Finding(outcome.rule, text, outcome.pool_reference, remedies=outcome.remedies, key=key)
     return list(findings.values())[:MAX_WARNINGS]
 
 
@@ -50,15 +44,11 @@ def _upcoming_blockers(poll: Poll, pool_plans: list[PoolGatePlan]) -> Iterator[P
         return
     current_plan, *later_plans = pool_plans
     # While a machine is being replaced, the storage is rebuilding its copies, and the failures may be temporary.
-    if not _is_replacing_a_machine(poll):
+    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
+    if not any(record.removal_started_at for record in records):
         yield from _blockers_after_next_removal(poll, current_plan)
     for pool_plan in later_plans:
         yield from find_wipe_blockers(poll, pool_plan.pool, machines_to_wipe(poll, pool_plan.pool))
-
-
-def _is_replacing_a_machine(poll: Poll) -> bool:
-    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    return any(record.removal_started_at for record in records)
 
 
 def _blockers_after_next_removal(poll: Poll, pool_plan: PoolGatePlan) -> list[PreconditionOutcome]:

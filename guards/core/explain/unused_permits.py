@@ -1,15 +1,15 @@
 """Find the removals that the gate allows but no controller has started, and diagnose why.
 
 A permit triggers nothing: the controller must try its write again. After the gate has rejected that write many times,
-the controller may be backing off for minutes, so an unused permit is normal for a while. An operator's override (`gate
-open`) is treated like a permit here.
+the controller may be backing off for minutes, so an unused permit is normal for a while. An operator's override
+(`gate open`) is treated like a permit here.
 
 The first cause that fits is reported:
 
 1. The controller itself reports an error or a failing health condition.
 2. The provider does not want to remove the permitted machine.
 3. The gate has probably rejected the controller before, and its back-off may not be over.
-4. Nothing explains it, and `UNKNOWN_CAUSE_AFTER` has passed.
+4. Nothing explains it, and `_UNKNOWN_CAUSE_AFTER` has passed.
 """
 
 from collections.abc import Iterator, Sequence
@@ -37,14 +37,8 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, multi_command_remedy, safe_remedy
 
-_UNKNOWN_CAUSE_AFTER = timedelta(minutes=2)
-"""How long a permit may stay unused before the run reports that the cause is unknown.
-
-Until then, the provider may simply be waiting for a machine to boot.
-"""
-
-EXPECTED_USE_TIME = timedelta(seconds=10)
-"""The time within which a controller that is not backing off uses a permit."""
+_UNKNOWN_CAUSE_AFTER = timedelta(minutes=2)  # until then, the provider may simply be waiting for a machine to boot
+EXPECTED_USE_TIME = timedelta(seconds=10)  # within this time, a controller that is not backing off uses a permit
 _CONTROLLERS = {
     "MachineDeployment": ("cluster-api", "capi-controller-manager"),
     "KubeadmControlPlane": ("control-plane-kubeadm", "capi-kubeadm-control-plane-controller-manager"),
@@ -59,8 +53,16 @@ class _UnusedPermit:
 
     pool: Pool
     permit: Permit
-    allowed_for: timedelta
-    """How long ago the permit was granted, or the override was made."""
+    allowed_for: timedelta  # how long ago the permit was granted, or the override was made
+
+
+def unused_permit_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield why a controller has not yet used its permit or override, for each such case."""
+    for unused in _permits_unused_for(poll, EXPECTED_USE_TIME):
+        if unused.pool.paused_object_names or poll.snapshot.cluster.paused:
+            continue  # a pause is reported separately
+        if finding := _diagnose(poll, unused):
+            yield finding
 
 
 def controller_may_retry(poll: Poll) -> bool:
@@ -84,9 +86,7 @@ def passed_over_members(poll: Poll) -> Iterator[Machine]:
     for machine in exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)):
         if machine.uid not in permitted_uids or machine.is_leaving_etcd:
             continue
-        # `Loss` ranks machines by the impact of removing them. The ranks up to DEGRADED are the unavailable ones.
-        is_unavailable = classify_loss(poll, machine) <= Loss.DEGRADED
-        if is_unavailable:
+        if classify_loss(poll, machine) <= Loss.DEGRADED:  # it is unavailable
             yield machine
 
 
@@ -141,15 +141,6 @@ def _may_have_rejected_machine_set(poll: Poll) -> bool:
     return False
 
 
-def unused_permit_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield why a controller has not yet used its permit or override, for each such case."""
-    for unused in _permits_unused_for(poll, EXPECTED_USE_TIME):
-        if unused.pool.paused_object_names or poll.snapshot.cluster.paused:
-            continue  # a pause is reported separately
-        if finding := _diagnose(poll, unused):
-            yield finding
-
-
 def _diagnose(poll: Poll, unused: _UnusedPermit) -> Finding | None:
     """Return the most certain cause. None if none is known, and it is too soon to report that."""
     pool, permit = unused.pool, unused.permit
@@ -194,10 +185,21 @@ def _reported_error(pool: Pool, machine: Machine | None) -> str:
 
 def _tentative_remedies(poll: Poll, unused: _UnusedPermit, machine: Machine) -> list[Remedy]:
     """Return what to try in case the provider has chosen another machine than the gate predicts."""
-    remedies = list(_failure_domain_remedies(poll, unused.pool, machine))
-    if unused.allowed_for >= _UNKNOWN_CAUSE_AFTER:
-        remedies += _ignored_mark_remedies(poll, unused.pool, machine)
-    return remedies
+    pool = unused.pool
+    if machine.has_delete_annotation:
+        # The gate permits an annotated machine that has recovered, but an in-place update starts with the oldest one.
+        may_be_ignored = is_ready(machine) and len(poll.snapshot.machines_in_pool(pool)) <= pool.replicas
+        if may_be_ignored and unused.allowed_for >= _UNKNOWN_CAUSE_AFTER:
+            text = f"if the provider updates in place, which ignores delete-machine, unmark {machine.name}"
+            return [safe_remedy(text, commands.unmark_for_deletion(poll, machine.name))]
+        return []
+
+    # If failure domains are tied, the provider may try to remove the wrong Machine. The annotation decides.
+    picks_by_domain = uses_back_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
+    if picks_by_domain and not is_gate_open(poll.snapshot, pool):
+        text = f"if the provider prefers another failure domain, make {machine.name} go first"
+        return [marking_remedy(poll, [machine], text, [commands.mark_for_deletion(poll, machine.name)])]
+    return []
 
 
 def _was_rejected(pool: Pool) -> bool:
@@ -213,10 +215,7 @@ def _was_rejected(pool: Pool) -> bool:
 
 
 def _controller_log_command(pool: Pool) -> str:
-    """Return the kubectl command that prints the log of the pool's controller.
-
-    If that controller is not known, the command lists the Deployments of all Cluster API providers.
-    """
+    """Return the command that prints the log of the pool's controller, or lists the providers if that is unknown."""
     if pool.kind not in _CONTROLLERS:
         return commands.GET_PROVIDERS
     provider, name = _CONTROLLERS[pool.kind]
@@ -260,29 +259,3 @@ def _wrong_order_remedy(poll: Poll, machine: Machine, provider_choice: Machine, 
         return safe_remedy(f"unmark {provider_choice.name}", command)
     mark = commands.mark_for_deletion(poll, machine.name)
     return marking_remedy(poll, [machine], f"make {machine.name} go first", [mark])
-
-
-def _failure_domain_remedies(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Remedy]:
-    """Yield how to put the delete-machine annotation on the Machine that has the permit, if that could help.
-
-    If failure domains are tied, the provider may try to remove the wrong Machine. The annotation decides which it
-    picks.
-    """
-    if machine.has_delete_annotation:
-        return
-    picks_by_domain = uses_back_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
-    if picks_by_domain and not is_gate_open(poll.snapshot, pool):
-        text = f"if the provider prefers another failure domain, make {machine.name} go first"
-        yield marking_remedy(poll, [machine], text, [commands.mark_for_deletion(poll, machine.name)])
-
-
-def _ignored_mark_remedies(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Remedy]:
-    """Yield how to remove the `delete-machine` annotation from a control-plane machine that has recovered.
-
-    The gate permits the annotated machine, but a provider that updates in place asks for the oldest one instead.
-    """
-    if not machine.has_delete_annotation:
-        return
-    if is_ready(machine) and len(poll.snapshot.machines_in_pool(pool)) <= pool.replicas:
-        text = f"if the provider updates in place, which ignores delete-machine, unmark {machine.name}"
-        yield safe_remedy(text, commands.unmark_for_deletion(poll, machine.name))

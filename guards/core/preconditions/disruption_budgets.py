@@ -16,7 +16,6 @@ from guards.shared.labels import Selector
 from guards.shared.messages.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
 
 _FINISHED_PHASES = ("Succeeded", "Failed")
-
 DRAIN_LABEL = "cluster.x-k8s.io/drain"
 
 
@@ -31,8 +30,7 @@ class Pod:
     is_ready: bool
     is_terminating: bool
     is_mirror_pod: bool
-    controller_kind: str
-    """The kind of its controller; empty if it has none."""
+    controller_kind: str  # empty if it has no controller
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,28 +39,18 @@ class DisruptionBudget:
 
     namespace: str
     name: str
-    selector: Selector | None
-    """The label selector of the PodDisruptionBudget. None if it has no selector, and so matches no pods."""
-    has_absolute_min_available: bool
-    """Whether `minAvailable` is an absolute number.
-
-    Kubernetes then computes `status.expectedPods` from the existing pods, and not from their controllers' replica
-    counts.
-    """
-    always_evicts_unhealthy: bool
-    """`unhealthyPodEvictionPolicy` is AlwaysAllow."""
-    is_status_current: bool
-    """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
+    selector: Selector | None  # None matches no pods
+    has_absolute_min_available: bool  # `expectedPods` then counts the existing pods, not their controllers' replicas
+    always_evicts_unhealthy: bool  # `unhealthyPodEvictionPolicy` is AlwaysAllow
+    is_status_current: bool  # by `observedGeneration`
     sync_failed: bool
     expected_pods: int
-    """`status.expectedPods`."""
     desired_healthy: int
-    """`status.desiredHealthy`."""
     disruptions_allowed: int
-    """`status.disruptionsAllowed`."""
 
-    def selects(self, pod: Pod) -> bool:
-        return pod.namespace == self.namespace and self.selector is not None and self.selector.matches(pod.labels)
+    @property
+    def allows_eviction_now(self) -> bool:
+        return self.is_status_current and self.disruptions_allowed > 0
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -79,10 +67,7 @@ class DrainObstacle:
 
 
 class _PodIndex:
-    """Looks up pods by namespace and label.
-
-    Longhorn creates a budget for each Node, so testing every budget against every pod would be slow.
-    """
+    """Longhorn creates a budget for each Node, so testing every budget against every pod would be slow."""
 
     def __init__(self, pods: Iterable[Pod]) -> None:
         self._by_namespace: dict[str, list[Pod]] = {}
@@ -96,15 +81,13 @@ class _PodIndex:
         return self._by_label.get((namespace, label, value), [])
 
     def find_selected(self, budget: DisruptionBudget) -> list[Pod]:
-        return [pod for pod in self._find_candidates(budget) if budget.selects(pod)]
-
-    def _find_candidates(self, budget: DisruptionBudget) -> list[Pod]:
-        """Return the pods that the budget may select: those with its rarest label, or else its whole namespace."""
-        if not budget.selector or not budget.selector.match_labels:
-            return self._by_namespace.get(budget.namespace, [])
+        if budget.selector is None:
+            return []
+        # Only the pods with the budget's rarest label can match. Without a label, its whole namespace can.
         labels = budget.selector.match_labels
         pods_per_label = [self.find_by_label(budget.namespace, label, value) for label, value in labels.items()]
-        return min(pods_per_label, key=len)
+        candidates = min(pods_per_label, key=len, default=self._by_namespace.get(budget.namespace, []))
+        return [pod for pod in candidates if budget.selector.matches(pod.labels)]
 
 
 def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
@@ -117,7 +100,7 @@ def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
     for budget in budgets:
         if budget.selector is not None:
             selectors_by_namespace.setdefault(budget.namespace, []).append(budget.selector)
-            if not _allows_eviction_now(budget):
+            if not budget.allows_eviction_now:
                 namespaces.add(budget.namespace)
 
     for namespace, selectors in selectors_by_namespace.items():
@@ -127,11 +110,7 @@ def namespaces_to_inspect(budgets: Iterable[DisruptionBudget]) -> list[str]:
 
 
 def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod]) -> dict[DrainObstacle, set[str]]:
-    """Return each PodDisruptionBudget problem that blocks a drain, with the names of the affected Nodes.
-
-    `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
-    selects.
-    """
+    """Map each obstacle to the Nodes that it blocks. `pods` must have all pods of the budgets' namespaces."""
     index = _PodIndex(pods)
     budgets_by_pod: defaultdict[Pod, list[DisruptionBudget]] = defaultdict(list)
     refusal_by_pod: dict[Pod, DrainObstacle] = {}
@@ -152,10 +131,7 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
 
 
 def _is_subject_to_budgets(pod: Pod) -> bool:
-    """Return whether a PodDisruptionBudget applies to this pod during a drain.
-
-    It does if Cluster API evicts the pod, and the Eviction API checks budgets for a pod in this state.
-    """
+    """Return whether Cluster API evicts the pod, and the Eviction API checks budgets for a pod in its state."""
     drain_behavior = pod.labels.get(DRAIN_LABEL, "").lower()
     opts_out = drain_behavior in ("skip", "wait-completed", "waitcompleted")
     if pod.is_mirror_pod or pod.controller_kind == "DaemonSet" or opts_out:
@@ -166,7 +142,7 @@ def _is_subject_to_budgets(pod: Pod) -> bool:
 
 def _find_overlap(pod_budgets: Iterable[DisruptionBudget]) -> DrainObstacle | None:
     """Return an obstacle if more than one budget selects the pod."""
-    names = sorted({str(first_name) for first_name in pod_budgets})
+    names = sorted({str(budget) for budget in pod_budgets})
     if len(names) < 2:
         return None
     first_name, second_name = names[:2]
@@ -175,41 +151,10 @@ def _find_overlap(pod_budgets: Iterable[DisruptionBudget]) -> DrainObstacle | No
     return DrainObstacle(first_name, Status.FAILED, cause=cause, remedy=remedy)
 
 
-def budget_outcomes(
-    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
-) -> Iterator[PreconditionOutcome]:
-    """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
-
-    For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
-    machine that is not Ready.
-    """
-    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
-        problem = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}"
-        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
-        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
-        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
-        for machine in ready[:1] + not_ready:
-            yield PreconditionOutcome(
-                "disruption-budget",
-                obstacle.status,
-                pool_reference=pool.reference,
-                object_name=obstacle.budget_name,
-                message=f"{problem}, so Node {machine.node_name} cannot be drained",
-                machine_name=machine.name,
-                remedies=(obstacle.remedy,),
-            )
-
-
-def _allows_eviction_now(budget: DisruptionBudget) -> bool:
-    return budget.is_status_current and budget.disruptions_allowed > 0
-
-
 def _find_permanent_refusal(
     budget: DisruptionBudget, selected: Sequence[Pod], index: _PodIndex
 ) -> DrainObstacle | None:
-    """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
-
-    None if it would allow one.
+    """Return why the budget would allow no eviction even if all its pods were healthy, or None if it would allow one.
 
     For example, take `minAvailable: 2` and two healthy pods. If a third pod is restarting, a drain only has to wait. If
     there is no third pod, neither of the two can ever be evicted.
@@ -217,7 +162,7 @@ def _find_permanent_refusal(
     name = str(budget)
     command = f"kubectl -n {budget.namespace} describe pdb {budget.name}"
     describe = in_workload_cluster(inspection_remedy(f"check {name}", command))
-    if _allows_eviction_now(budget):
+    if budget.allows_eviction_now:
         return None
     if budget.sync_failed:  # the controller then leaves observedGeneration as it was
         cause = "cannot be computed by its controller (SyncFailed)"
@@ -261,3 +206,24 @@ def _advice_for_strict_budget(budget: DisruptionBudget, selected: Sequence[Pod],
             f"waive {waiver}/*-primary"
         )
     return f"add a replica, or relax the budget {budget}"
+
+
+def budget_outcomes(
+    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[DrainObstacle, set[str]]
+) -> Iterator[PreconditionOutcome]:
+    """For each obstacle, report the first Ready machine that it blocks, and every blocked one that is not Ready."""
+    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
+        problem = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}"
+        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
+        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
+        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
+        for machine in ready[:1] + not_ready:
+            yield PreconditionOutcome(
+                "disruption-budget",
+                obstacle.status,
+                pool_reference=pool.reference,
+                object_name=obstacle.budget_name,
+                message=f"{problem}, so Node {machine.node_name} cannot be drained",
+                machine_name=machine.name,
+                remedies=(obstacle.remedy,),
+            )

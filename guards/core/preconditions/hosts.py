@@ -20,15 +20,11 @@ class HostState(Enum):
 class HostProblem:
     """A reason why a new machine cannot use a host, and how to fix it."""
 
-    cause: str
-    """The problem as a phrase that follows the host's name in a message, such as "is cordoned"."""
+    cause: str  # follows the host's name in a message, such as "is cordoned"
     fix: str
-    blocks_deletion: bool = False
-    """Whether the problem keeps the host's Machine from finishing deletion, so that a spare host would not help."""
-    skips_wipe: bool = False
-    """Whether the successor would get this very host with the old installation on it, so that no spare would help."""
-    is_inconclusive: bool = False
-    """Whether the problem is only a missing answer, which may come at the next attempt."""
+    blocks_deletion: bool = False  # its Machine could not finish deletion, so a spare host would not help
+    skips_wipe: bool = False  # the successor would get this very host with its old installation, despite a spare
+    is_inconclusive: bool = False  # only a missing answer, which may come at the next attempt
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,12 +34,9 @@ class Host:
     kind: str
     name: str
     state: HostState
-    machine_name: str = ""
-    """The name of the Machine that uses this host. Empty unless that Machine is in the Cluster's namespace."""
-    power_problem: HostProblem | None = None
-    """The reason why the host cannot be power-cycled. None if no problem is known."""
-    needs_reboot_to_wipe: bool = False
-    """Whether the provider has no power management for the host, and wipes it at its next reboot."""
+    machine_name: str = ""  # empty unless its Machine is in the Cluster's namespace
+    power_problem: HostProblem | None = None  # why it cannot be power-cycled
+    needs_reboot_to_wipe: bool = False  # the provider has no power management for it
     addresses: tuple[str, ...] = ()
 
     def __str__(self) -> str:
@@ -54,12 +47,9 @@ class Host:
 class HostClaim:
     """A machine, in any cluster, that is waiting for a bare-metal host."""
 
-    description: str
-    """The waiting machine's description for messages. Empty if it is never reported as a competitor."""
-    candidate_host_names: frozenset[str]
-    """The names of the hosts that this machine could use once they are free, excluding those reserved for others."""
-    machine_name: str = ""
-    """The name of the Machine that is waiting for a host. Empty if it is not in the Cluster's namespace."""
+    description: str  # empty if it is never reported as a competitor
+    candidate_host_names: frozenset[str]  # usable once they are free, and not reserved for others
+    machine_name: str = ""  # empty unless the Machine is in the Cluster's namespace
 
     @property
     def is_competitor(self) -> bool:
@@ -69,15 +59,10 @@ class HostClaim:
 
 @dataclass(frozen=True, slots=True)
 class TemplateMatch:
-    """The result of matching a pool's infrastructure template against the bare-metal hosts."""
+    """The hosts that do not fit a pool's infrastructure template, or why it could not be matched against them."""
 
-    problems_by_host: Mapping[str, HostProblem] = field(default_factory=dict)
-    """Maps the name of each host that does not fit the pool's new machines to the reason.
-
-    Such a host is unusable even if it is free.
-    """
+    problems_by_host: Mapping[str, HostProblem] = field(default_factory=dict)  # unusable even if they are free
     match_error: str = ""
-    """The reason why the template could not be matched against the hosts. Empty if it could."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +71,4 @@ class Inventory:
 
     hosts: tuple[Host, ...]
     pending_claims: tuple[HostClaim, ...]
-    template_matches: Mapping[str, TemplateMatch]
-    """The hosts that each pool's infrastructure template cannot use, keyed by the pool's `Kind name`.
-
-    Only this provider's pools that have machines to replace are included.
-    """
+    template_matches: Mapping[str, TemplateMatch]  # by `Kind name`, for the provider's pools with machines to replace

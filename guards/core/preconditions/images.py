@@ -30,41 +30,28 @@ _IMAGE_REFERENCE = re.compile(
     r"(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{32,}))?",
     re.ASCII,
 )
-_IMAGE_FACTORY_PATH = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")
-"""The path of an image that a Talos Image Factory builds from a schematic."""
-_MAX_WAIVER_NAME_CHARS = 320
-"""The longest NAME that `guards.shared.preconditions` accepts in a waiver."""
+_IMAGE_FACTORY_PATH = re.compile(r"/(image|[-a-z]*installer[-a-z]*)/[0-9a-f]{64}/")  # built from a schematic
+_MAX_WAIVER_NAME_CHARS = 320  # the longest NAME that `guards.shared.preconditions` accepts in a waiver
 
 
 @dataclass(frozen=True, slots=True)
 class ImageProblem:
-    """The reason why a machine image was not found.
-
-    The `cause` text never includes a URL's credentials or query string.
-    """
+    """The reason why a machine image was not found."""
 
     status: Status
-    cause: str
-    fix: str = ""
-    """What to do, if the usual advice for the status does not fit."""
+    cause: str  # never includes a URL's credentials or query string
+    fix: str = ""  # what to do, if the usual advice for the status does not fit
 
 
 @dataclass(frozen=True, slots=True)
 class Image:
     """A file or a container image that a new machine needs."""
 
-    display_name: str
-    """The image's URL or reference for messages, without credentials or query string."""
-    sources: tuple[str | ImageProblem, ...]
-    """The URLs from which a machine tries to pull the image, in order.
-
-    A URL that cannot be checked is replaced by an `ImageProblem` that gives the reason.
-    """
+    display_name: str  # its URL or reference, without credentials or query string
+    sources: tuple[str | ImageProblem, ...]  # the URLs that a machine tries in order, or why one cannot be checked
     is_in_registry: bool = False
-    checksummed_file_name: str = ""
-    """For a checksum file, the name of the file whose checksum it must have."""
-    is_access_optional: bool = False
-    """Whether the run's pods need no access to this image, as for the kubelet image in its default registry."""
+    checksummed_file_name: str = ""  # for a checksum file, the file whose checksum it must have
+    is_access_optional: bool = False  # the run's pods need no access to it, as for the kubelet in its default registry
 
     @property
     def waiver_name(self) -> str:
@@ -78,8 +65,7 @@ class MirrorEndpoint(NamedTuple):
     """One address of a registry's mirror."""
 
     url: str
-    overrides_path: bool
-    """Talos's `overridePath`: the URL is the API's root, so `/v2` is not appended."""
+    overrides_path: bool  # Talos's `overridePath`: the URL is the API's root, so `/v2` is not appended
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,8 +73,7 @@ class Mirror:
     """The mirrors that a machine's configuration sets for one registry."""
 
     endpoints: tuple[MirrorEndpoint, ...]
-    skip_fallback: bool
-    """Whether the registry itself is not tried after its mirrors."""
+    skip_fallback: bool  # the registry itself is not tried after its mirrors
 
 
 def parse_url_host(url: str) -> str:
@@ -142,16 +127,13 @@ def image_from_reference(reference: str, mirrors: Mapping[str, Mirror], private:
     registry_host = match["host"] or "docker.io"
     repository = match["repository"]
     if registry_host == "docker.io" and "/" not in repository:
-        # Docker Hub keeps its official images under `library/`.
-        repository = f"library/{repository}"
+        repository = f"library/{repository}"  # where Docker Hub keeps its official images
     digest_or_tag = match["digest"] or match["tag"] or "latest"
     path = f"/{repository}/manifests/{digest_or_tag}"
 
-    urls = _list_manifest_urls(registry_host, path, mirrors)
-
     private_hosts = {_api_host(registry) for registry in private}
     sources: list[str | ImageProblem] = []
-    for url in urls:
+    for url in _list_manifest_urls(registry_host, path, mirrors):
         if parse_url_host(url) in private_hosts:
             sources.append(ImageProblem(Status.SKIPPED, f"{parse_url_host(url)} needs credentials or TLS settings"))
         else:
@@ -217,10 +199,7 @@ def check_checksum_file(checksums: bytes, name: str) -> ImageProblem | None:
 
 
 def merge_problems(problems: Sequence[ImageProblem]) -> ImageProblem:
-    """Merge the failed lookups at all of an image's URLs into one problem.
-
-    The image counts as missing only if every URL lacks it.
-    """
+    """Merge the failed lookups at all of an image's URLs. The image counts as missing only if every URL lacks it."""
     statuses = {problem.status for problem in problems}
     least_certain_first = (Status.SKIPPED, Status.UNKNOWN, Status.FAILED)
     status = next(status for status in least_certain_first if status in statuses)

@@ -1,11 +1,11 @@
 """Decide whether and how to remediate a stuck machine: reboot first, and delete only if that did not help.
 
+A machine is stuck once it has been down for `stuckAfter` without reaching a further stage of its lifecycle.
+
 The decision has three steps: find the stuck machine, choose between reboot and delete, and check that no rule forbids
 the action. If any data is missing, old or ambiguous, the run waits and takes no action.
 
 The Remediator queries the machines that `list_talos_targets` names, and passes their answers to `decide_remediation`.
-
-A machine is stuck once it has been down for `stuckAfter` without reaching a further stage of its lifecycle.
 """
 
 from dataclasses import dataclass

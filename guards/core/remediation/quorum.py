@@ -69,28 +69,6 @@ def is_etcd_member(
     return target.uid in matches.members_by_machine_uid
 
 
-@dataclass(frozen=True, slots=True)
-class _MemberMatches:
-    """The result of matching etcd members to Machines."""
-
-    members_by_machine_uid: Mapping[str, EtcdMemberInfo]
-    """The matched etcd members, by Machine UID."""
-    voter_count: int
-    """The number of voting members that etcd lists."""
-    ambiguity_reasons: tuple[str, ...]
-    """The reasons why etcd members could not be matched to Machines with certainty. Empty if they could."""
-
-
-def _match_reported_members(
-    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
-) -> _MemberMatches:
-    """Match the members to the machines. All of `peers` must have reported the same member list."""
-    views = {uid: view for uid, view in etcd.items() if isinstance(view, EtcdView)}
-    reported_ids = {machine.uid: views[machine.uid].member_id for machine in peers}
-    members = views[peers[0].uid].members
-    return _match_members(target, peers, members, reported_ids, answers)
-
-
 def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[Finding]:
     """Yield findings unless all these machines are healthy etcd voters that agree on the members and the leader."""
     views = []
@@ -127,6 +105,18 @@ def _member_problems(subject: str, view: EtcdView) -> Iterator[Finding]:
 
 
 @dataclass(frozen=True, slots=True)
+class _MemberMatches:
+    """The result of matching etcd members to Machines."""
+
+    members_by_machine_uid: Mapping[str, EtcdMemberInfo]
+    """The matched etcd members, by Machine UID."""
+    voter_count: int
+    """The number of voting members that etcd lists."""
+    ambiguity_reasons: tuple[str, ...]
+    """The reasons why etcd members could not be matched to Machines with certainty. Empty if they could."""
+
+
+@dataclass(frozen=True, slots=True)
 class _Identity:
     """A machine, and the host names by which etcd may know it."""
 
@@ -145,6 +135,16 @@ class _Identity:
 
     def has_peer_url_of(self, member: EtcdMemberInfo) -> bool:
         return any(self.has_name_or_ip(host) for host in _peer_hosts(member))
+
+
+def _match_reported_members(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
+) -> _MemberMatches:
+    """Match the members to the machines. All of `peers` must have reported the same member list."""
+    views = {uid: view for uid, view in etcd.items() if isinstance(view, EtcdView)}
+    reported_ids = {machine.uid: views[machine.uid].member_id for machine in peers}
+    members = views[peers[0].uid].members
+    return _match_members(target, peers, members, reported_ids, answers)
 
 
 def _match_members(

@@ -31,8 +31,7 @@ class ExpiryDates:
 class _Expiry:
     """A credential or certificate that expires, and how to renew it."""
 
-    key: str
-    """Identifies its finding from one day to the next."""
+    key: str  # identifies its finding from one day to the next
     subject: str
     at: datetime
     remedy: Remedy

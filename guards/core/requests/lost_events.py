@@ -24,26 +24,17 @@ class RunNeed(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class ControlPlaneGeneration:
-    """One `metadata.generation` of a control plane.
-
-    The backstop uses it to detect a spec change that never triggered a run.
-    """
+    """One `metadata.generation` of a control plane."""
 
     namespace: str
     name: str
     uid: str
     generation: int
-    cluster_name: str
-    """The name of the Cluster that the control plane belongs to. Empty if no label or owner reference gives it."""
+    cluster_name: str  # empty if no label or owner reference gives it
     is_deleting: bool
-    spec_changed_at: datetime | None
-    """The time since which the spec has not changed. None if the API server does not record it."""
+    spec_changed_at: datetime | None  # None if the API server does not record it
     kind: str = "TalosControlPlane"
-    uses_cluster_name_label: bool = True
-    """True if this kind of control plane identifies its Cluster by the cluster-name label.
-
-    False if it uses an owner reference.
-    """
+    uses_cluster_name_label: bool = True  # False if this kind identifies its Cluster by an owner reference
 
     @property
     def workflow_name(self) -> str:
@@ -63,8 +54,7 @@ class StartDecision:
     """Whether to start a run for a control plane, and why."""
 
     need: RunNeed
-    reason: str
-    """The reason, as a phrase that follows the control plane's name, such as "is being deleted"."""
+    reason: str  # follows the control plane's name, such as "is being deleted"
 
 
 def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:

@@ -81,15 +81,11 @@ _ENDING_TEXTS = {
 class BackstopNotice:
     """A notification that the backstop may send."""
 
-    topic: str
-    """The key under which the request record stores when this notice was last sent."""
+    topic: str  # the key under which the request record stores when this notice was last sent
     findings: tuple[Finding, ...]
-    is_deliberate: bool = False
-    """Whether a person has chosen this state. It then pages nobody, and is repeated only weekly."""
-    causes: tuple[str, ...] = ()
-    """What keeps the rollout from going on, such as `down w-1`. The values are stored."""
-    ended_causes: tuple[str, ...] = ()
-    """The announced causes that are over, if the rollout could now go on."""
+    is_deliberate: bool = False  # a person has chosen this state, so it pages nobody and is repeated only weekly
+    causes: tuple[str, ...] = ()  # what keeps the rollout from going on, such as `down w-1`; these are stored
+    ended_causes: tuple[str, ...] = ()  # the announced causes that are over, if the rollout could now go on
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,10 +95,8 @@ class UnfinishedRun:
     name: str
     uid: str
     is_pending: bool
-    is_queued_for_semaphore: bool
-    """Whether it is waiting for its turn under `maxConcurrentClusters`."""
-    last_activity_at: datetime
-    """When its latest step began, or else when it was created."""
+    is_queued_for_semaphore: bool  # it waits for its turn under `maxConcurrentClusters`
+    last_activity_at: datetime  # when its latest step began, or else when it was created
 
 
 def is_notice_due(notice: BackstopNotice, record: RequestRecord, now: datetime) -> bool:
@@ -130,6 +124,13 @@ def with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) 
     return record
 
 
+def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
+    """Return the record without the notifications that were sent a week ago or earlier."""
+    sent = record.notified_at_by_topic
+    recent = {topic: sent_at for topic, sent_at in sent.items() if abs(now - sent_at) < WEEKLY_REMINDER}
+    return replace(record, notified_at_by_topic=recent)
+
+
 def _announced_causes(record: RequestRecord) -> tuple[str, ...]:
     """Return the causes that have been announced, and whose end has not."""
     prefix = f"{HELD_TOPIC} "
@@ -138,56 +139,6 @@ def _announced_causes(record: RequestRecord) -> tuple[str, ...]:
 
 def _cause_topics(causes: Iterable[str]) -> list[str]:
     return [f"{HELD_TOPIC} {cause}" for cause in causes]
-
-
-def _find_machine_problems(poll: Poll) -> dict[str, str]:
-    """Describe what is wrong with the machines, by cause. A machine that starts or leaves has its usual time first."""
-    snapshot = poll.snapshot
-    stuck_after = poll.parameters.stuck_after
-    unavailable = sorted(
-        exclude_deleting(find_unavailable_machines(snapshot)), key=lambda machine: machine.scope is Scope.WORKERS
-    )
-    problems = {}
-    for pool in snapshot.pools:
-        if missing_count := max(pool.replicas - len(snapshot.machines_in_pool(pool)), 0):
-            problems[f"missing {pool.name}"] = f"{pool} lacks {missing_count} of its {pool.replicas} machines"
-    for deletion in find_stuck_deletions(poll):
-        problems[f"deleting {deletion.machine}"] = f"{deletion.subject} {deletion.brief.text}"
-
-    if is_cluster_unreachable(snapshot):
-        cluster = snapshot.cluster
-        since = max(
-            (machine.ready_since or machine.created_at for machine in unavailable), default=snapshot.server_time
-        )
-        if cluster.remote_connection_status is Ready.FALSE:
-            since = cluster.remote_connection_since or since
-        if timestamp_age(since, poll) >= stuck_after:
-            problems[_UNREACHABLE_CAUSE] = f"the state of the Nodes has been unknown since {since:%Y-%m-%d %H:%M} UTC"
-        return problems
-
-    down = [machine for machine in unavailable if is_down(machine, poll) and not machine.maintenance_annotations]
-    for machine in down[:MAX_MACHINE_CAUSES]:
-        is_starting = is_recently_created(machine, poll) and timestamp_age(machine.created_at, poll) < stuck_after
-        is_node_ready = machine.node_ready_status is Ready.TRUE
-        if not machine.was_node_never_ready and not (is_starting and is_node_ready):
-            problems[f"down {machine.name}"] = f"Machine {machine.name} is unavailable"
-        elif not is_starting:
-            # One cause for the pool, because a MachineHealthCheck may replace such a machine again and again.
-            problems[f"starting {machine.pool}"] = f"Machine {machine.name} has not come up"
-    return problems
-
-
-def _describe_problems(problems: Mapping[str, str], record: RequestRecord) -> str:
-    """Join the first few problems, beginning with those that are news."""
-    announced = _announced_causes(record)
-    return join_truncated(problems[cause] for cause in sorted(problems, key=lambda cause: cause in announced))
-
-
-def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
-    """Return the record without the notifications that were sent a week ago or earlier."""
-    sent = record.notified_at_by_topic
-    recent = {topic: sent_at for topic, sent_at in sent.items() if abs(now - sent_at) < WEEKLY_REMINDER}
-    return replace(record, notified_at_by_topic=recent)
 
 
 def stalled_run_notice(
@@ -234,8 +185,7 @@ class _NextRun(NamedTuple):
     """The run that an operator could start now, and what its preflight would say."""
 
     poll: Poll
-    needs_acknowledgement: bool
-    """Whether the operator must acknowledge the last run's failure."""
+    needs_acknowledgement: bool  # of the last run's failure
     can_start: bool
     findings: tuple[Finding, ...]
 
@@ -376,3 +326,46 @@ def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped_midway: bool
     if are_all_available(poll) or not next_run.needs_acknowledgement:
         remedies.append(new_run_remedy(commands.submit(next_run.poll)))
     return (*remedies, explain_remedy)
+
+
+def _find_machine_problems(poll: Poll) -> dict[str, str]:
+    """Describe what is wrong with the machines, by cause. A machine that starts or leaves has its usual time first."""
+    snapshot = poll.snapshot
+    stuck_after = poll.parameters.stuck_after
+    unavailable = sorted(
+        exclude_deleting(find_unavailable_machines(snapshot)), key=lambda machine: machine.scope is Scope.WORKERS
+    )
+    problems = {}
+    for pool in snapshot.pools:
+        if missing_count := max(pool.replicas - len(snapshot.machines_in_pool(pool)), 0):
+            problems[f"missing {pool.name}"] = f"{pool} lacks {missing_count} of its {pool.replicas} machines"
+    for deletion in find_stuck_deletions(poll):
+        problems[f"deleting {deletion.machine}"] = f"{deletion.subject} {deletion.brief.text}"
+
+    if is_cluster_unreachable(snapshot):
+        cluster = snapshot.cluster
+        since = max(
+            (machine.ready_since or machine.created_at for machine in unavailable), default=snapshot.server_time
+        )
+        if cluster.remote_connection_status is Ready.FALSE:
+            since = cluster.remote_connection_since or since
+        if timestamp_age(since, poll) >= stuck_after:
+            problems[_UNREACHABLE_CAUSE] = f"the state of the Nodes has been unknown since {since:%Y-%m-%d %H:%M} UTC"
+        return problems
+
+    down = [machine for machine in unavailable if is_down(machine, poll) and not machine.maintenance_annotations]
+    for machine in down[:MAX_MACHINE_CAUSES]:
+        is_starting = is_recently_created(machine, poll) and timestamp_age(machine.created_at, poll) < stuck_after
+        is_node_ready = machine.node_ready_status is Ready.TRUE
+        if not machine.was_node_never_ready and not (is_starting and is_node_ready):
+            problems[f"down {machine.name}"] = f"Machine {machine.name} is unavailable"
+        elif not is_starting:
+            # One cause for the pool, because a MachineHealthCheck may replace such a machine again and again.
+            problems[f"starting {machine.pool}"] = f"Machine {machine.name} has not come up"
+    return problems
+
+
+def _describe_problems(problems: Mapping[str, str], record: RequestRecord) -> str:
+    """Join the first few problems, beginning with those that are news."""
+    announced = _announced_causes(record)
+    return join_truncated(problems[cause] for cause in sorted(problems, key=lambda cause: cause in announced))

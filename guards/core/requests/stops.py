@@ -17,16 +17,6 @@ from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
 
 
-def _has_removals(poll: Poll, pool: Pool) -> bool:
-    is_planned = any(pool_plan.pool.uid == pool.uid for pool_plan in plan(poll))
-    return is_planned or bool(outdated_machines_in(poll.snapshot, pool))
-
-
-def _has_work(poll: Poll, pool: Pool) -> bool:
-    replacing = {record.pool_key for record in open_replacements(poll) if record.removal_started_at}
-    return _has_removals(poll, pool) or pool_key(pool.scope, pool.name) in replacing
-
-
 def held_pools(poll: Poll, record: RequestRecord) -> list[Pool]:
     """Return the stopped pools that have a machine to remove or an open replacement."""
     return [pool for pool in stopped_pools(record, poll.snapshot) if _has_work(poll, pool)]
@@ -37,6 +27,16 @@ def _other_pools_with_work(poll: Poll, record: RequestRecord) -> list[Pool]:
     stopped = stopped_pools(record, poll.snapshot)
     others = [pool for pool in poll.snapshot.pools if pool not in stopped]
     return [pool for pool in others if is_outdated(poll.snapshot, pool) or _has_work(poll, pool)]
+
+
+def _has_removals(poll: Poll, pool: Pool) -> bool:
+    is_planned = any(pool_plan.pool.uid == pool.uid for pool_plan in plan(poll))
+    return is_planned or bool(outdated_machines_in(poll.snapshot, pool))
+
+
+def _has_work(poll: Poll, pool: Pool) -> bool:
+    replacing = {record.pool_key for record in open_replacements(poll) if record.removal_started_at}
+    return _has_removals(poll, pool) or pool_key(pool.scope, pool.name) in replacing
 
 
 def is_all_work_stopped(poll: Poll, record: RequestRecord) -> bool:

@@ -4,8 +4,7 @@ These waits apply with `preconditions.workloads`. They keep a change that breaks
 spreading to the other Nodes. A removal that may fix the workload, as after a revert, does not wait.
 
 A baseline lists the workloads that worked on a Node before its machine was removed. It is kept in the replacement's
-record (a `Replacement`). The module `comparisons` decides whether those workloads work again, and `passed`
-whether they keep working.
+record (a `Replacement`). `gate.replacements.baselines` decides whether those workloads work again, and keep working.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """The holds that keep the number of unavailable machines within `maxConcurrentUnavailable`.
 
-They count the worst case, in which every permit that can still be used has been used (`machines.worst_case`).
+They count the worst case, in which every permit that can still be used has been used (`machines.accounting`).
 
 Each hold gets a `PermitRequest` for one removal from one pool, and yields its objections, the most important first:
 

@@ -135,8 +135,7 @@ def down_machines_with_data(poll: Poll) -> list[Machine]:
 def may_hold_data_reason(poll: Poll, machine: Machine) -> str:
     """Return why a worker that has never been Ready may hold data after all, or "" if it cannot.
 
-    A worker that has never been Ready normally holds none. There are two exceptions: its host has kept the data disks
-    of an earlier machine, or runs a Node that Cluster API does not know about.
+    It may if its host has kept the data disks of an earlier machine, or runs a Node that Cluster API does not know of.
     """
     if hosts_keep_disks(poll) and _pool_has_surplus(poll, machine):
         return f"scaling {machine.name} away gives up the data disks that its host has kept"

@@ -1,4 +1,4 @@
-"""When a replacement is complete, and what it waits for until then. Start at `describe_next_step` in `records`.
+"""When a replacement is complete, and what it waits for until then. Start at `records`.
 
 Once `machines.tracking` has found the successor, a replacement waits for its `hooks`, whose inputs are in `departures`,
 then for its `soak` time and `checks`, and last for the workloads in its `baselines`.

@@ -1,7 +1,7 @@
 """Track which machines of a replacement still need their `afterMachine` hooks.
 
-A `Departure` holds the inputs of one machine's hooks. The Machine is gone by the time that they run, so the inputs are
-collected as soon as its removal is permitted. It moves through the replacement's record:
+A `Departure` holds the inputs of one machine's hooks, because the Machine is gone by the time that they run. It moves
+through the replacement's record:
 
 1. When the machine gets its permit, it is saved as `permitted_departure`.
 2. When the removal or in-place update begins, it moves to `departures_awaiting_hooks`.

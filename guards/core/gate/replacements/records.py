@@ -15,8 +15,8 @@ If the successor is removed before that, the replacement returns to stage 1. A s
 machine that is updated in place is its own successor. The timestamps above are fields of `record`, the stored state of
 the replacement. Each is None until its stage is reached.
 
-`describe_next_step` names the first stage that is missing. That is the end of the message "... is open, and waits for
-...".
+`_describe_next_step` names the first stage that is missing. It becomes the record's `wait_message`, which completes
+the message "... is open, and waits for ...".
 """
 
 from collections.abc import Collection, Iterator
@@ -42,6 +42,62 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.verdict import Wait
 from guards.parameters import Scope
+
+
+def open_replacements(poll: Poll) -> tuple[Replacement, ...]:
+    """Return the unfinished machine replacements, oldest first. Empty in watch mode."""
+    records, _ = poll.memoize(_compute_records)
+    return records.replacements
+
+
+def _describe_next_step(poll: Poll, record: Replacement) -> str | None:
+    """Describe what a machine replacement is waiting for, or return None if it is complete."""
+    if record.removal_started_at is None:
+        return f"the controller to start removing {record.name}"
+    if record.gone_at is None:
+        return f"the deletion of {record.removed_machine_name}"
+    if awaits_control_plane(poll, record):
+        return "the control plane's new version, before which Cluster API creates no worker"
+    if record.available_at is None and not are_after_hooks_due(poll, record):
+        return f"{record.successor_name} to become available" if record.successor_name else "a new Machine"
+    if is_retried(poll, record):
+        return f"the retry of {record.successor_name}"
+
+    awaited = []
+    for wait in completion_waits(poll, record):
+        suffix = " (failing)" if is_failing_check(wait) else ""
+        awaited.append(wait.awaited_description + suffix)
+    return ", ".join(awaited) or None
+
+
+def completion_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield what a replacement must wait for to complete: its hooks, then the soak time, checks and workloads."""
+    yield from _data_safety_waits(poll, record)
+    if record.available_at is not None and not record.departures_awaiting_hooks:
+        yield from comparison_waits(poll, record)
+
+
+def _data_safety_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield the waits that protect data: first the `afterMachine` hooks, then the soak time and the checks."""
+    if record.departures_awaiting_hooks:
+        if record.available_at or are_after_hooks_due(poll, record):
+            yield from after_hook_waits(poll, record)
+    elif record.available_at is not None and not record.has_passed_checks:
+        yield from replacement_soak_waits(poll, record)
+        for check in checks_for_pools(poll, [record.pool_key]):
+            if wait := find_check_wait(poll, check, record.available_at, record.name):
+                yield wait
+
+
+def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
+    """Return whether a removed worker cannot get its successor until the control plane runs its new version."""
+    pool = find_record_pool(poll, record)
+    if record.gone_at is None or record.is_scale_down or pool is None:
+        return False
+    outdated_names = {machine.name for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons}
+    has_unusable_successor = record.successor_name in outdated_names and not record.successor_was_ready
+    needs_new_machine = not record.successor_name or has_unusable_successor
+    return needs_new_machine and waits_for_control_plane(poll.snapshot, pool)
 
 
 def current_records(poll: Poll) -> ReplacementRecords:
@@ -109,12 +165,6 @@ def _is_successor_about_to_go(poll: Poll, record: Replacement) -> bool:
     return pool is not None and find_successor(poll, record) in machines_pending_removal(poll, pool)
 
 
-def open_replacements(poll: Poll) -> tuple[Replacement, ...]:
-    """Return the unfinished machine replacements, oldest first. Empty in watch mode."""
-    records, _ = poll.memoize(_compute_records)
-    return records.replacements
-
-
 def retried_records(poll: Poll) -> list[Replacement]:
     """Return the open replacements whose successors this run is to replace."""
     return [record for record in open_replacements(poll) if is_retried(poll, record)]
@@ -169,56 +219,6 @@ def _waits_for_any_of(record: Replacement, machine_names: Collection[str]) -> bo
     if record.removal_started_at is None:
         return record.name in machine_names
     return record.successor_name in machine_names and record.available_at is None
-
-
-def _describe_next_step(poll: Poll, record: Replacement) -> str | None:
-    """Describe what a machine replacement is waiting for, or return None if it is complete."""
-    if record.removal_started_at is None:
-        return f"the controller to start removing {record.name}"
-    if record.gone_at is None:
-        return f"the deletion of {record.removed_machine_name}"
-    if awaits_control_plane(poll, record):
-        return "the control plane's new version, before which Cluster API creates no worker"
-    if record.available_at is None and not are_after_hooks_due(poll, record):
-        return f"{record.successor_name} to become available" if record.successor_name else "a new Machine"
-    if is_retried(poll, record):
-        return f"the retry of {record.successor_name}"
-
-    awaited = []
-    for wait in completion_waits(poll, record):
-        suffix = " (failing)" if is_failing_check(wait) else ""
-        awaited.append(wait.awaited_description + suffix)
-    return ", ".join(awaited) or None
-
-
-def completion_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield what a replacement must wait for to complete: its hooks, then the soak time, checks and workloads."""
-    yield from _data_safety_waits(poll, record)
-    if record.available_at is not None and not record.departures_awaiting_hooks:
-        yield from comparison_waits(poll, record)
-
-
-def _data_safety_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield the waits that protect data: first the `afterMachine` hooks, then the soak time and the checks."""
-    if record.departures_awaiting_hooks:
-        if record.available_at or are_after_hooks_due(poll, record):
-            yield from after_hook_waits(poll, record)
-    elif record.available_at is not None and not record.has_passed_checks:
-        yield from replacement_soak_waits(poll, record)
-        for check in checks_for_pools(poll, [record.pool_key]):
-            if wait := find_check_wait(poll, check, record.available_at, record.name):
-                yield wait
-
-
-def awaits_control_plane(poll: Poll, record: Replacement) -> bool:
-    """Return whether a removed worker cannot get its successor until the control plane runs its new version."""
-    pool = find_record_pool(poll, record)
-    if record.gone_at is None or record.is_scale_down or pool is None:
-        return False
-    outdated_names = {machine.name for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons}
-    has_unusable_successor = record.successor_name in outdated_names and not record.successor_was_ready
-    needs_new_machine = not record.successor_name or has_unusable_successor
-    return needs_new_machine and waits_for_control_plane(poll.snapshot, pool)
 
 
 def needs_run_to_complete(poll: Poll, record: Replacement) -> bool:
