@@ -60,6 +60,7 @@ NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 # Labels and annotations that Cluster API defines.
 CLUSTER_LABEL = "cluster.x-k8s.io/cluster-name"
 CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
+AUTOSCALER_PREFIX = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SKIP_REMEDIATION = "cluster.x-k8s.io/skip-remediation"
 REMEDIATE_MACHINE = "cluster.x-k8s.io/remediate-machine"

@@ -51,9 +51,9 @@ from workflows.doctor.checks import (
 from workflows.doctor.expected import required_accounts
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, warning_row
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.holding.deployments import format_version
 from workflows.manifests import settings
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.site import SiteError
 
 

@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from guards.kube.access import ARGO_GROUP, SECRET, Kind
 from guards.kube.argo.applied import CONFIG_MAP
-from workflows.gitops.objects import EVENT_SOURCE, SENSOR
 from workflows.holding.deployments import DEPLOYMENT, SERVICE_ACCOUNT
 from workflows.holding.policy import POLICY
+from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))

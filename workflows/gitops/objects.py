@@ -18,6 +18,8 @@ from guards.kube.access import (
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
+from guards.shared.naming import AUTOSCALER_PREFIX
+from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
 from workflows.yamls.located import SourceLocation, YamlNode
 
 K = TypeVar("K")
@@ -26,7 +28,6 @@ T = TypeVar("T")
 FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
 FLUX_HELM_GROUP = "helm.toolkit.fluxcd.io"
 FLUX_SOURCE_GROUP = "source.toolkit.fluxcd.io"
-AUTOSCALER_PREFIX = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
 
 APPLIER_KINDS = {
@@ -37,8 +38,6 @@ APPLIER_KINDS = {
 }
 """The (group, kind) pairs of the Argo CD and Flux objects that apply other objects."""
 
-EVENT_SOURCE = Kind("EventSource", ARGO_GROUP, "eventsources", ("v1alpha1",))
-SENSOR = Kind("Sensor", ARGO_GROUP, "sensors", ("v1alpha1",))
 CLUSTER_CLASS = Kind("ClusterClass", CLUSTER.group, "clusterclasses", CLUSTER.versions)
 BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(adapter.bootstrap_template for adapter in registry.ADAPTERS))
 CONTROL_PLANE_TEMPLATES = {adapter.template.name: adapter.kind.name for adapter in registry.ADAPTERS}

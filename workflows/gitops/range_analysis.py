@@ -6,6 +6,7 @@ traces every changed file, so that a change whose effect is unknown (a `Doubt`) 
 harmless.
 
 `analyze_git_range` loads both ends of the range from git, and `analyze_range` carries out the three steps.
+The `plan` command imports only the names in `__all__`.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -27,11 +28,11 @@ from workflows.gitops.changes.enforced import (
     read_list_parameter,
     read_run_parameters,
 )
-from workflows.gitops.changes.model import PoolReduction
+from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolReduction
 from workflows.gitops.changes.removals import find_pool_reductions
-from workflows.gitops.changes.replacements import ClusterKey, find_replaced_pools
+from workflows.gitops.changes.replacements import find_replaced_pools
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
-from workflows.gitops.findings import Severity, VerifyFinding
+from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.git_range import find_uncommitted_manifests, open_git_range
 from workflows.gitops.inputs import may_have_unread_manifests
 from workflows.gitops.notices.findings import collect_findings
@@ -40,14 +41,18 @@ from workflows.gitops.notices.missing_templates import MissingTemplate, find_mis
 from workflows.gitops.notices.objections import (
     ChangesByCluster,
     PoolNamesByCluster,
+    delayed_worker_notices,
     distinct_findings,
     notice_from_verify_finding,
     removal_notices,
     version_upgrade_notices,
 )
+from workflows.gitops.notices.protection import with_live_protection_notices
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.repository import settings
 from workflows.gitops.repository.config_files import redirect_to_config_file
+from workflows.gitops.repository.git import CommitUnavailable
+from workflows.gitops.repository.settings import BadSettings
 from workflows.gitops.rules import hosts
 from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.rules.pruned import has_machines
@@ -55,6 +60,21 @@ from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.terminal import shell
+
+__all__ = [
+    "ANY_CLUSTER",
+    "RULES",
+    "BadSettings",
+    "ClusterKey",
+    "CommitUnavailable",
+    "NoPoolsError",
+    "PoolChange",
+    "PoolReduction",
+    "RangeAnalysis",
+    "analyze_git_range",
+    "delayed_worker_notices",
+    "with_live_protection_notices",
+]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Load a GitOps repository and evaluate every `verify` rule against it and against its changes since a commit.
 
-`verify_folder` proceeds in this order:
+The `verify` command imports only the names in `__all__`. `verify_folder` proceeds in this order:
 
 1. Load the working directory as a tree, without the excluded files.
 2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads.
@@ -23,17 +23,28 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from guards.judge.findings import summarize_unchecked
-from workflows.gitops.findings import Severity, VerifyFinding
+from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.loading import load_tree
 from workflows.gitops.repository.commits import Commit
 from workflows.gitops.repository.config_files import redirect_to_config_file
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import FilteredFiles, Worktree
 from workflows.gitops.repository.git import CommitUnavailable, Repository
-from workflows.gitops.repository.settings import read_settings
+from workflows.gitops.repository.settings import SETTINGS_FILE, BadSettings, read_settings
 from workflows.gitops.rules import config_file
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
 from workflows.gitops.tree import Tree
+
+__all__ = [
+    "RULES",
+    "SETTINGS_FILE",
+    "BadSettings",
+    "Severity",
+    "VerifyFinding",
+    "VerifyOptions",
+    "VerifyReport",
+    "verify_folder",
+]
 
 NOT_APPLIED_SUFFIX = "; nothing in this tree applies it"
 

@@ -10,6 +10,13 @@ from guards.shared.durations import format_duration
 from guards.shared.windows import DAYS, Window, parse_window
 from workflows.manifests.metadata import Manifest
 
+ARGO_CD_CONFIG_MAP = "argocd-cm"
+PATCH_COMMAND = (
+    f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} "
+    "--patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
+)
+BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
+
 MACHINE_DEPLOYMENT_HEALTH = """\
 local message = "supervised by capi-rollout-orchestrator"
 if obj.status ~= nil and obj.status.phase ~= nil then
@@ -108,13 +115,17 @@ def health_patch(checks: Mapping[Kind, str] = DEFAULT_HEALTH_CHECKS) -> Manifest
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": "argocd-cm"},
+        "metadata": {"name": ARGO_CD_CONFIG_MAP},
         "data": {_health_check_key(kind): lua for kind, lua in checks.items()},
     }
 
 
 def _health_check_key(kind: Kind) -> str:
     return f"resource.customizations.health.{kind.group}_{kind.name}"
+
+
+HEALTH_KEY = _health_check_key(MACHINE_DEPLOYMENT)
+"""The key in argocd-cm whose Lua script replaces the built-in health check of MachineDeployments."""
 
 
 def sync_windows_patch(windows: Iterable[str]) -> Manifest:

@@ -1,30 +1,73 @@
-"""Match the changes in a git range with one live Cluster, for `plan --git --context ...`.
+"""Apply the changes in a git range to one live Cluster, for `plan --git --context ...`.
 
 A range may change the pools of several clusters, but a live plan covers only one. This module selects that cluster's
-changes, and lists the others, so that the plan can say what it leaves out.
+changes, and lists the others, so that the plan can say what it leaves out. It applies them to a snapshot, so that the
+rules of a run can be evaluated as if Cluster API had already seen the new specs.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
-from guards.core.model import ClusterFacts, Snapshot
+from guards.core.model import ClusterFacts, MachineSet, Pool, Snapshot
+from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Parameters, Scope
-from workflows.gitops.changes.model import PoolChange
+from workflows.gitops.range_analysis import ClusterKey, PoolChange, RangeAnalysis, with_live_protection_notices
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
 from workflows.plan.preview import RunPreview
 
-if TYPE_CHECKING:
-    from workflows.gitops.changes.replacements import ClusterKey
-    from workflows.gitops.range_analysis import RangeAnalysis
-
 T = TypeVar("T")
+
+NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
+"""A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
+
+
+def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Snapshot:
+    """Return the snapshot after the changes, with every machine of the changed pools marked as outdated."""
+    by_pool = {(change.pool.kind, change.pool.name): change for change in changes}
+    pools = []
+    reasons: dict[tuple[Scope, str], tuple[str, ...]] = {}
+    stale_notes: set[str] = set()
+    for pool in snapshot.pools:
+        change = by_pool.get((pool.kind, pool.name))
+        if change:
+            reasons[pool.scope, pool.name] = change.reasons
+            # A note about the pool's OnDelete strategy describes the spec that the commit replaces.
+            stale_notes.update(describe_on_delete_pools(snapshot, pool.uid))
+            pool = _with_spec(pool, change.pool)
+        pools.append(pool)
+
+    machines = []
+    for machine in snapshot.machines:
+        if (machine.scope, machine.pool) in reasons:
+            machine = replace(machine, outdated_reasons=reasons[machine.scope, machine.pool])
+        machines.append(machine)
+
+    notes = tuple(note for note in snapshot.notes if note not in stale_notes)
+    return replace(snapshot, notes=notes, pools=tuple(pools), machines=tuple(machines))
+
+
+def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
+    """Return the live pool with the version and strategy from git, and with all its MachineSets outdated."""
+    machine_sets = [replace(machine_set, is_outdated=True) for machine_set in pool.machine_sets]
+    if machine_sets:
+        machine_sets.append(NEW_MACHINE_SET)
+    return replace(
+        pool,
+        generation=pool.generation + 1,  # the last run's outcome applies to the old generation
+        version=git_pool.version or pool.version,
+        strategy=git_pool.strategy,
+        unsupported_strategy_reason="",  # this and the next field were derived from the old strategy
+        manual_delete_count=0,
+        skipped_preflight_checks=git_pool.skipped_preflight_checks,
+        machine_sets=tuple(machine_sets),
+    )
 
 
 def split_exempt_changes(
-    analysis: "RangeAnalysis", parameters: Parameters, snapshot: Snapshot
-) -> "tuple[RangeAnalysis, tuple[PoolChange, ...]]":
+    analysis: RangeAnalysis, parameters: Parameters, snapshot: Snapshot
+) -> tuple[RangeAnalysis, tuple[PoolChange, ...]]:
     """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
     exempt_names = exempt_deployment_names(parameters)
     cluster_changes = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
@@ -37,7 +80,7 @@ def split_exempt_changes(
     return replace(analysis, rollouts_by_cluster=gated_changes), exempt
 
 
-def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot: Snapshot) -> RunPreview:
+def add_range_analysis(preview: RunPreview, analysis: RangeAnalysis, snapshot: Snapshot) -> RunPreview:
     """Add the notices and the unevaluated changes of the git range to the preview.
 
     A gap is a pool that the admission gate does not hold. It breaks the gate if the config says that the pool is held.
@@ -54,17 +97,14 @@ def add_range_analysis(preview: RunPreview, analysis: "RangeAnalysis", snapshot:
     )
 
 
-def _git_notices(analysis: "RangeAnalysis", snapshot: Snapshot) -> tuple[Insight, ...]:
+def _git_notices(analysis: RangeAnalysis, snapshot: Snapshot) -> tuple[Insight, ...]:
     """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
-    from workflows.gitops.notices import (
-        protection,  # it imports the readers of git trees, which a plain `plan` does not need
-    )
 
     reductions = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
-    return protection.with_live_protection_notices(snapshot, reductions, analysis.notices)
+    return with_live_protection_notices(snapshot, reductions, analysis.notices)
 
 
-def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
+def _unevaluated_changes(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterator[str]:
     """Yield the changes in git to this Cluster whose effect `plan` cannot predict.
 
     One example is a change to a pool whose name does not exist in the live cluster. That happens with ClusterClass
@@ -77,7 +117,7 @@ def _unevaluated_changes(analysis: "RangeAnalysis", snapshot: Snapshot) -> Itera
             yield str(change.pool)
 
 
-def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: ClusterFacts) -> Iterator[T]:
+def select_for_cluster(by_cluster: Mapping[ClusterKey, Sequence[T]], cluster: ClusterFacts) -> Iterator[T]:
     """Yield the items that `by_cluster` lists for this Cluster.
 
     Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.
@@ -89,7 +129,7 @@ def select_for_cluster(by_cluster: "Mapping[ClusterKey, Sequence[T]]", cluster: 
             yield from entries
 
 
-def _pools_outside_cluster(analysis: "RangeAnalysis", snapshot: Snapshot) -> Iterator[str]:
+def _pools_outside_cluster(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterator[str]:
     """Yield the pools that the commits change, but that this Cluster does not have."""
     live_pools = {(pool.kind, pool.name) for pool in snapshot.pools}
     cluster_changes = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)

@@ -116,9 +116,7 @@ def _needs_git_error(flag: str, example: str) -> CommandError:
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
-    from workflows.gitops.range_analysis import NoPoolsError, analyze_git_range
-    from workflows.gitops.repository.git import CommitUnavailable
-    from workflows.gitops.repository.settings import BadSettings
+    from workflows.gitops.range_analysis import BadSettings, CommitUnavailable, NoPoolsError, analyze_git_range
     from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.yamls.reading import YamlLimitExceeded
 

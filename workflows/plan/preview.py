@@ -2,16 +2,19 @@
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
 
 from guards.core.outcomes import PreconditionOutcome
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Result
 from guards.shared.durations import parse_duration
 from guards.shared.naming import RUN_DEADLINE
-from workflows.gitops.changes.model import PoolChange, PoolReduction
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight
 from workflows.live.situation import Situation
+
+if TYPE_CHECKING:  # `doctor` imports this module, and does not need the analysis of git
+    from workflows.gitops.range_analysis import PoolChange, PoolReduction
 
 _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 
@@ -43,13 +46,13 @@ class RunPreview:
     """The pools of other Clusters that are also changed by the commits being previewed."""
     credential_expires_at: datetime | None = None
     """Expiry of the caller's client certificate, if known."""
-    pool_reductions: tuple[PoolReduction, ...] = ()
+    pool_reductions: "tuple[PoolReduction, ...]" = ()
     """Pools that are scaled down or deleted, either in the live cluster or by the commits being previewed."""
     unevaluated_changes: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     run_timeout: timedelta = _DEFAULT_DEADLINE
     """The maximum duration of a run."""
-    exempt_pool_changes: tuple[PoolChange, ...] = ()
+    exempt_pool_changes: "tuple[PoolChange, ...]" = ()
     """The changes that the previewed commits make to MachineDeployments that are exempt from the gate.
 
     They need their own field because the snapshot of the live cluster leaves out exempt pools.

@@ -3,9 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from guards.core.wording import format_count, join_truncated
-from workflows.gitops.findings import RULES
-from workflows.gitops.objects import group_pairs
-from workflows.live.insight import Insight, sort_by_severity
+from workflows.gitops.range_analysis import RULES
+from workflows.live.insight import Insight, Level, sort_by_severity
 from workflows.plan.model import Commits, Plan
 
 MAX_FINDINGS = 4
@@ -33,7 +32,10 @@ def collapse_repeated_notices(document: Plan | Commits) -> Iterator[Insight]:
         yield from notices
         return
 
-    groups = group_pairs(((finding.level, finding.rule), finding) for finding in findings)
+    groups: dict[tuple[Level, str], list[Insight]] = {}
+    for finding in findings:
+        groups.setdefault((finding.level, finding.rule), []).append(finding)
+
     for insight in notices:
         group = groups.get((insight.level, insight.rule), [])
         if len(group) < 2 or insight.unchecked_object:

@@ -52,8 +52,7 @@ def verify(
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
-    from workflows.gitops.repository.settings import BadSettings
-    from workflows.gitops.verification import VerifyOptions, verify_folder
+    from workflows.gitops.verification import BadSettings, VerifyOptions, verify_folder
     from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
     from workflows.yamls.reading import YamlLimitExceeded
 
@@ -108,7 +107,7 @@ def _print_and_exit(
 
     The command fails if the report has errors, or if the requested files or changes could not be verified.
     """
-    from workflows.gitops.findings import Severity
+    from workflows.gitops.verification import Severity
     from workflows.verify.render import format_summary, render_report
 
     quoted_folder = shell.quote_path(folder)
@@ -139,7 +138,7 @@ def _print_and_exit(
 def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import join_truncated
-    from workflows.gitops.repository.settings import SETTINGS_FILE
+    from workflows.gitops.verification import SETTINGS_FILE
 
     if not report.file_count and report.excluded_file_count:
         text = (

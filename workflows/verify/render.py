@@ -5,22 +5,19 @@ Text from the tree is escaped, so that it cannot inject control characters into 
 
 import json
 import os
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote
 
 from guards.core.wording import format_count
-from workflows.gitops.findings import RULES, Severity, VerifyFinding
+from workflows.gitops.verification import RULES, Severity, VerifyFinding, VerifyReport
 from workflows.terminal.shell import escape_unprintable
 from workflows.verify.form import ReportFormat
-
-if TYPE_CHECKING:
-    from workflows.gitops.verification import VerifyReport
 
 LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
-def render_report(report: "VerifyReport", form: ReportFormat, comparison_error: str = "") -> str:
+def render_report(report: VerifyReport, form: ReportFormat, comparison_error: str = "") -> str:
     """Return the report in the given format.
 
     `comparison_error` says why the comparison with the `--since` commit failed. The CI formats show it as an error.
@@ -38,7 +35,7 @@ def render_report(report: "VerifyReport", form: ReportFormat, comparison_error: 
     return "\n".join(commands)
 
 
-def format_summary(report: "VerifyReport") -> str:
+def format_summary(report: VerifyReport) -> str:
     errors = format_count(report.count_findings(Severity.ERROR), "error")
     warnings = format_count(report.count_findings(Severity.WARNING), "warning")
     parts = [f"{errors}, {warnings} in {_checked_counts(report)}"]
@@ -51,7 +48,7 @@ def format_summary(report: "VerifyReport") -> str:
     return ", ".join(parts)
 
 
-def _checked_counts(report: "VerifyReport") -> str:
+def _checked_counts(report: VerifyReport) -> str:
     return f"{format_count(report.checked_object_count, 'object')} of {format_count(report.file_count, 'file')}"
 
 
@@ -68,7 +65,7 @@ def _format_annotation(finding: VerifyFinding) -> str:
     return f"::{finding.severity} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
-def _format_comparison_error(report: "VerifyReport", comparison_error: str) -> str:
+def _format_comparison_error(report: VerifyReport, comparison_error: str) -> str:
     fetch = f". Next: {report.fetch_command}" if report.fetch_command else ""
     message = escape_unprintable(f"changes were not verified: {comparison_error}")
     return f"::error title=since::{_percent_encode(message)}{_percent_encode(fetch)}"
@@ -86,7 +83,7 @@ def _to_valid_utf8(path: str) -> str:
     return os.fsencode(path).decode(errors="replace")
 
 
-def to_json_document(report: "VerifyReport") -> dict[str, Any]:
+def to_json_document(report: VerifyReport) -> dict[str, Any]:
     return {
         "findings": [
             {
@@ -110,7 +107,7 @@ def to_json_document(report: "VerifyReport") -> dict[str, Any]:
     }
 
 
-def to_sarif(report: "VerifyReport", comparison_error: str = "") -> dict[str, Any]:
+def to_sarif(report: VerifyReport, comparison_error: str = "") -> dict[str, Any]:
     rule_ids = list(RULES)
     driver = {
         "name": "capi-rollout verify",

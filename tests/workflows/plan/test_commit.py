@@ -4,7 +4,8 @@ from dataclasses import replace
 
 from guards.core.model import Strategy
 from tests.support.core.builders import CP, WORKERS, pool, snapshot
-from workflows.gitops.changes.model import PoolChange, apply_pool_changes
+from workflows.gitops.changes.model import PoolChange
+from workflows.plan.cluster_changes import apply_pool_changes
 
 WHY = ("version v1.35.0 → v1.35.1",)
 

@@ -7,8 +7,7 @@ from guards.kube.ports import Object
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
-from workflows.gitops.rules.sync_order import BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP, BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
 
 
 def check_health_override(facts: DoctorFacts) -> Iterator[ResultRow]:

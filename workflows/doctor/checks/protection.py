@@ -11,13 +11,12 @@ from guards.kube.fields import describe_object, get_annotation, get_dict, get_la
 from guards.kube.ports import Object
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.messages.cli_hints import MACHINE_HEALTH_CHECKS
-from guards.shared.naming import permit_name
+from guards.shared.naming import AUTOSCALER_PREFIX, permit_name
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.gitops.objects import AUTOSCALER_PREFIX
 from workflows.holding.deployments import read_flag, read_service_account
 from workflows.holding.evidence import EXPORT_HINT
 from workflows.live.gate import Liveness, PolicyTestResult

@@ -46,9 +46,9 @@ from workflows.gitops.accounting.model import (
 from workflows.gitops.accounting.programs import find_deploy_scripts
 from workflows.gitops.accounting.readers import ApplierChange, find_applier_changes
 from workflows.gitops.accounting.steering import IMAGE_AUTOMATION_GROUP
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.objects import Object
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.yamls.located import SourceLocation
 
 AccountingEntry = FileClassification | ObjectDiff | Doubt | VerifyFinding

@@ -35,11 +35,11 @@ from workflows.gitops.accounting.fields import is_path_under, significant_edits
 from workflows.gitops.accounting.kinds import Role, classify_resource, may_affect_machines
 from workflows.gitops.accounting.model import BlindSpot, Doubt, ObjectDiff, doubt_from_diff, namespace_of
 from workflows.gitops.accounting.readers import has_chart, value_references
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.gitops.appliers.model import Applier, Engine
 from workflows.gitops.kustomize.generators import HASH_SUFFIX
 from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, Tree, name_of
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 
 _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""

@@ -17,7 +17,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes import replacements
+from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree
@@ -133,7 +133,7 @@ class Doubt:
     """The changed files that may be the cause. They get the status `UNREAD`."""
     affected_object: Object | None = None
     """For a doubt from a blind spot, the object that may differ. The subject is then an applier or a file."""
-    cluster_key: replacements.ClusterKey = replacements.ANY_CLUSTER
+    cluster_key: ClusterKey = ANY_CLUSTER
     is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
     finding: VerifyFinding | None = None

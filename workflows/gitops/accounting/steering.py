@@ -10,7 +10,8 @@ latter rewrites the lines that have a marker:
 import re
 from collections.abc import Iterator
 
-from workflows.gitops.objects import AUTOSCALER_PREFIX, Object, may_be_same_namespace
+from guards.shared.naming import AUTOSCALER_PREFIX
+from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, Tree
 
 IMAGE_AUTOMATION_GROUP = "image.toolkit.fluxcd.io"

@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.kube.access import CLUSTER
+from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.accounting import fields
 from workflows.gitops.accounting.fields import plain_value_at
 from workflows.gitops.accounting.model import Doubt
@@ -25,7 +26,7 @@ from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_with_base_objects
 from workflows.gitops.clusters.references import class_inline_templates, class_template_refs
 from workflows.gitops.edits.values import FieldPath
-from workflows.gitops.objects import AUTOSCALER_PREFIX, Object
+from workflows.gitops.objects import Object
 from workflows.gitops.rules.parallel import TopologyCluster
 from workflows.gitops.tree import Tree
 from workflows.yamls.located import YamlNode

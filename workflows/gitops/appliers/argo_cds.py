@@ -23,9 +23,8 @@ from pathlib import PurePath
 
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import Object, may_be_same_namespace
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.yamls.located import YamlNode
-
-ARGO_CD_CONFIG_MAP = "argocd-cm"
 
 
 class RepoLocation:

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import APPLIER_KINDS, Object, ObjectKey, group_pairs
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 
 SINGLETON_KINDS = {
     *APPLIER_KINDS,

@@ -1,19 +1,16 @@
-"""Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout.
+"""Predict from git which clusters are in enforce mode when a commit is applied.
 
 A gap is a pool that its cluster's gate does not hold. It contradicts the config if the pool is meant to be held.
 A tree is the repository at one commit, and a `ClusterKey` identifies a Cluster in the repository.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
-from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
-from guards.parameters import Scope
-from guards.shared.messages.cli_hints import cli_hint
 from workflows.gitops.changes.focus import split_by_cluster
-from workflows.gitops.changes.model import PoolChange
-from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of
+from workflows.gitops.changes.model import ClusterKey, PoolChange
+from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters.exempt import find_run_parameters
 from workflows.gitops.rules.gate import find_gate_coverage_gaps, is_gated
 from workflows.gitops.tree import Tree
@@ -87,24 +84,3 @@ def read_list_parameter(tree: Tree, cluster_key: ClusterKey, parameter: str) -> 
     """Return the items of one comma-separated run parameter of a cluster."""
     value = read_run_parameters(tree, cluster_key).get(parameter, "")
     return tuple(name for name in value.split(",") if name)
-
-
-def rollout_start_notice(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[GateGap]) -> Insight:
-    """Return a note for `plan` that explains whether a run starts automatically in enforce mode or must be submitted.
-
-    `scopes` says whether the commit changes the control plane, the workers or both.
-    """
-    submit = cli_hint("submit", cluster, namespace or "")
-    if Scope.CONTROL_PLANE in scopes:
-        machine_noun = "machine"
-        impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
-    else:
-        machine_noun = "worker"  # the commit may also change an unsupported control plane, which is not gated
-        impact = "A change of workers alone triggers no run: submit one."
-        submit += " --scope workers"
-
-    text = f"{cluster} is in enforce mode: after the sync, each {machine_noun} is held until a run permits its removal"
-    if gaps:
-        ungated_pools = dict.fromkeys(str(gap.pool) for gap in gaps)
-        text += f", except in {join_truncated(ungated_pools)}"
-    return Insight(level=Level.INFO, what=text, impact=impact, commands=(f"{submit} --watch",))

@@ -19,14 +19,15 @@ from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.gitops.changes.model import PoolReduction
-from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of
+from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import is_control_plane_machine
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_with_base_objects
-from workflows.gitops.objects import AUTOSCALER_PREFIX, Object, group_pairs
+from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pruned
 from workflows.gitops.rules.teardown import find_teardowns
 from workflows.gitops.tree import Tree

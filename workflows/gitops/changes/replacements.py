@@ -10,14 +10,14 @@ The pools of a ClusterClass have no manifests of their own: Cluster API generate
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from guards.core.model import Pool
 from guards.judge.successor import Capabilities
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
 from guards.parameters import Scope
-from workflows.gitops.changes.model import PoolChange
+from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.clusters import comparison, topology
 from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.clusters.references import resolve_references
@@ -27,23 +27,6 @@ from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pools, rejected
 from workflows.gitops.rules.parallel import TopologyCluster, find_rolling_pools
 from workflows.gitops.tree import AppliedObject, ObjectChange, Tree
-
-
-@dataclass(frozen=True, slots=True, order=True)
-class ClusterKey:
-    """The identity of a Cluster in a GitOps repository.
-
-    `destination` is the management cluster that the manifest is applied to, because two management clusters may each
-    have a Cluster with the same namespace and name.
-    """
-
-    destination: str
-    namespace: str
-    cluster_name: str
-
-
-ANY_CLUSTER = ClusterKey(destination="", namespace="", cluster_name="")
-"""Stands for every cluster, if a change belongs to no particular one."""
 
 
 def find_replaced_pools(new_tree: Tree, old_tree: Tree) -> dict[ClusterKey, list[PoolChange]]:

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from workflows.gitops.changes.model import PoolReduction
-from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of
+from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree

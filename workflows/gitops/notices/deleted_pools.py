@@ -4,8 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from workflows.gitops.changes.model import PoolReduction
-from workflows.gitops.changes.replacements import ClusterKey
+from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND
 from workflows.gitops.rules import teardown
 from workflows.live.insight import Insight, Level

@@ -20,8 +20,7 @@ from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.accounting.warnings import doubts_to_warnings
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes.model import PoolChange
-from workflows.gitops.changes.replacements import ClusterKey
+from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices.caused import find_new_findings, fingerprint
 from workflows.gitops.notices.missing_templates import MissingTemplate

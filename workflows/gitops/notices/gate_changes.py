@@ -11,7 +11,7 @@ from typing import NamedTuple
 from guards.shared.naming import permit_name
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.model import Doubt
-from workflows.gitops.changes.replacements import ANY_CLUSTER, ClusterKey
+from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import bound_permit_name, explain_inactive_binding
 from workflows.gitops.tree import Tree

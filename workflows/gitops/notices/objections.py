@@ -16,8 +16,8 @@ from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.gitops.changes.model import PoolChange, PoolReduction
-from workflows.gitops.changes.replacements import ClusterKey, cluster_key_of
+from workflows.gitops.changes.model import ClusterKey, PoolChange, PoolReduction
+from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_etcd_member_notices
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices import protection

@@ -33,8 +33,7 @@ from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.canary import pool_key
 from guards.shared.messages.cli_hints import CLUSTERS, cli_hint
 from guards.shared.naming import permit_name
-from workflows.gitops.changes.model import PoolReduction
-from workflows.gitops.changes.replacements import ClusterKey
+from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.notices.deleted_pools import advice_to_keep_pool
 from workflows.gitops.objects import may_be_same_namespace
 from workflows.gitops.tree import Tree

@@ -12,8 +12,7 @@ from guards.core.gate.machines.versions import parse_version_numbers
 from guards.kube.access import CLUSTER
 from workflows.gitops.changes.enforced import read_run_parameters
 from workflows.gitops.changes.focus import split_by_cluster
-from workflows.gitops.changes.model import PoolChange
-from workflows.gitops.changes.replacements import ClusterKey
+from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.clusters import references
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.rules import (

@@ -11,7 +11,6 @@ missing.
 
 from collections.abc import Iterator
 
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.kustomize.generators import FUNCTION_ANNOTATION, KSOPS_KIND, encrypted_files
@@ -19,6 +18,7 @@ from workflows.gitops.objects import Object
 from workflows.gitops.rules.plaintext import list_generator_files
 from workflows.gitops.rules.secret_values import is_encrypted
 from workflows.gitops.tree import BUILD_OPTIONS_KEY, Tree
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.terminal import shell
 
 USE_SOPS_HINT = "its Kustomization must have decryption.provider: sops"

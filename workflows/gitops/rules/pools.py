@@ -14,11 +14,12 @@ from guards.kube.errors import Malformed
 from guards.kube.fields import get_replicas
 from guards.parameters import Scope
 from guards.shared.messages import sentences
+from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.exempt import is_exempt
 from workflows.gitops.clusters.topology import derive_control_plane, derive_machine_deployments
 from workflows.gitops.findings import Severity, VerifyFinding, make_error, make_warning
-from workflows.gitops.objects import AUTOSCALER_PREFIX, Object
+from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import is_gated
 from workflows.gitops.tree import Tree
 

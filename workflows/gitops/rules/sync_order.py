@@ -16,25 +16,17 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from guards.kube.access import MACHINE_DEPLOYMENT
-from workflows.gitops.appliers.argo_cds import ARGO_CD_CONFIG_MAP, ArgoCdInstance
+from workflows.gitops.appliers.argo_cds import ArgoCdInstance
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.pairs import find_apply_order_pairs
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree
-from workflows.manifests import argocd
+from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP, BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.yamls.located import YamlNode
 
-_HEALTH_PATCH = argocd.health_patch()
-HEALTH_KEY: str = next(key for key in _HEALTH_PATCH["data"] if key.endswith(f"_{MACHINE_DEPLOYMENT.name}"))
-"""The key in argocd-cm whose Lua script replaces the built-in health check of MachineDeployments."""
 DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
-PATCH_COMMAND = (
-    f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} "
-    "--patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
-)
-BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
 LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
