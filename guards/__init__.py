@@ -15,7 +15,8 @@ The names in `__all__` are stable. Behind them and behind each step is the same 
                                          └────▶ core/remediation ─▶ RemediationOrder ─▶ one reboot or delete
     talos/  machines ─────▶ TalosAnswers ────────▲
 
-`guards.steps.run_step` runs one step. `simulator` implements the interfaces of `kube` and `talos` in memory.
+A pod goes from `__main__` through `start`, which builds its `services`, to `guards.steps.run_step`. To add a run
+parameter, open `parameters`. `simulator` implements the interfaces of `kube` and `talos` in memory.
 """
 
 from importlib import import_module

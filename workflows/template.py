@@ -44,7 +44,8 @@ from workflows.manifests.argo.isolated import Step, Steps, WorkflowTemplate, iso
 from workflows.manifests.argo.pinning import UNLIMITED_DURATION
 from workflows.manifests.argo.scopes import DECISION_OUTPUT, RESTARTED_INPUT
 from workflows.manifests.customize import apply_customize
-from workflows.manifests.hooks import templates, trials
+from workflows.manifests.hooks import templates as hooks
+from workflows.manifests.hooks import trials
 from workflows.manifests.metadata import DRILL_ACCOUNT, PART_OF_LABELS, RUNNER_ACCOUNT, Manifest
 from workflows.site import Site
 from workflows.site.model import as_exportable_site
@@ -76,7 +77,7 @@ STILL_ROLLING = expression_tag(f"({step_output(Scope.CONTROL_PLANE, DECISION_OUT
 def build(site: Site | str | os.PathLike[str]) -> Manifest:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new dict, with the content that `export` writes."""
     site = as_exportable_site(site)
-    return build_run_template(site, templates.build_templates(site))
+    return build_run_template(site, hooks.build_templates(site))
 
 
 @isolate_hera_context
@@ -188,7 +189,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         template,
         retention=RUN_RETENTION,
         extra_templates=[*hook_templates, *trial_templates],
-        spec_overrides=templates.workflow_fields(site),
+        spec_overrides=hooks.workflow_fields(site),
     )
     return apply_customize(site, manifest)
 

@@ -29,7 +29,6 @@ class Evaluator:
     cluster_namespace: str
     cluster_name: str
     management_connection: Connection
-    """The connection to the management cluster."""
     read_secret: SecretReader
     timeout_seconds: float = CHECK_TIMEOUT_SECONDS
     _expression: Expression | None = field(default=None, init=False)
@@ -67,10 +66,9 @@ class Evaluator:
         """Evaluate a CEL check: in the workload cluster if it names a Secret, otherwise in the management cluster."""
         if self._expression is None:
             self._expression = Expression(source.expression)
-        expression = self._expression
 
         if source.secret:
             with self._workload.session(source.secret, self.timeout_seconds) as client:
-                return objects.evaluate(source, expression, client, source.namespace)
+                return objects.evaluate(source, self._expression, client, source.namespace)
         with timed_session(self.management_connection, self.timeout_seconds) as client:
-            return objects.evaluate(source, expression, client, source.namespace or self.cluster_namespace)
+            return objects.evaluate(source, self._expression, client, source.namespace or self.cluster_namespace)

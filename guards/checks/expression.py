@@ -21,16 +21,13 @@ from guards.shared.messages.text import printable
 
 _MAX_VALUE_CHARS = 60
 _MAX_ERROR_CHARS = 200
-_FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
-"""A field that an expression reads, such as `object.status.phase`, without a method call that follows it."""
+_FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")  # `object.status.phase`, without a method call
 _LITERAL = re.compile(r"""(['"])(.*?)\1""")
-_STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
-"""The prefix of the library's error messages, such as `INVALID_ARGUMENT: ERROR: <input>:`."""
+_STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")  # such as `INVALID_ARGUMENT: ERROR: <input>:`
 _BARE_FIELD = re.compile(r"undeclared reference to '\.?((?:status|spec|metadata)\b[\w.]*)'")
 """The compiler's error for a common mistake: `status.phase` in place of `object.status.phase`."""
 
-_MAX_DEPTH = 3
-"""How many levels below a field to search for conditions. This reaches `status.diskStatus.DISK.conditions`."""
+_MAX_DEPTH = 3  # levels to search for conditions below a field, which reaches `status.diskStatus.DISK.conditions`
 
 
 class CelMissing(Exception):

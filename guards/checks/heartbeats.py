@@ -27,8 +27,7 @@ from guards.kube.ports import Clock, Object
 from guards.shared.messages.text import printable
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 
-DEFAULT_LEASE_SECONDS = 40
-"""The kubelet's default `nodeLeaseDurationSeconds`."""
+DEFAULT_LEASE_SECONDS = 40  # the kubelet's default `nodeLeaseDurationSeconds`
 LEASE_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
 """The exceptions that `list_leases` is expected to raise. Any other exception is a bug."""
 
@@ -68,8 +67,7 @@ class HeartbeatMonitor:
 
     read_leases: Callable[[], list[NodeLease]]
     clock: Clock
-    on_change: Callable[[], object] = lambda: None
-    """Called when the state of a Node changes, and when reads begin or cease to fail."""
+    on_change: Callable[[], object] = lambda: None  # when a Node's state changes, or reads begin or cease to fail
     latest: Heartbeats = field(default_factory=Heartbeats)
     _started: bool = False
 

@@ -20,8 +20,7 @@ class CheckMonitor:
 
     evaluators: Mapping[Check, Callable[[], CheckOutcome]]
     clock: Clock
-    on_change: Callable[[], object] = lambda: None
-    """Called when a check starts or stops passing."""
+    on_change: Callable[[], object] = lambda: None  # called when a check starts or stops passing
     _latest: dict[Check, CheckReading] = field(default_factory=dict)
     _started: bool = False
 

@@ -26,7 +26,7 @@ class ObjectReader(Protocol):
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
 
 
-def kind_of(check: ObjectCheck) -> Kind:
+def _kind_of(check: ObjectCheck) -> Kind:
     group, _, version = check.api_version.rpartition("/")
     return Kind(check.kind, group, check.resource, (version,))
 
@@ -36,7 +36,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
 
     Raise KubeError if they cannot be read.
     """
-    kind = kind_of(check)
+    kind = _kind_of(check)
 
     def evaluate_object(manifest: Object) -> CheckOutcome:
         label = f"{check.kind} {_display_name(manifest, namespace)}"

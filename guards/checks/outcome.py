@@ -5,8 +5,7 @@ from enum import StrEnum
 
 from guards.kube.api.transport import Limits
 
-CHECK_TIMEOUT_SECONDS = 10.0
-"""The timeout in seconds for one evaluation of a check, including all its requests."""
+CHECK_TIMEOUT_SECONDS = 10.0  # for one evaluation, including all its requests
 MAX_RESPONSE_BYTES = 2 * 1024 * 1024
 """The size limit of a query result or a page of objects. Parsing takes about ten times as much memory."""
 MAX_OBJECT_BYTES = 8 * 1024 * 1024
@@ -19,10 +18,8 @@ CHECK_LIMITS = Limits(
     objects_per_page=50,
     max_page_bytes=MAX_RESPONSE_BYTES,
 )
-MAX_OUTCOME_LENGTH = 400
-"""The maximum length of an outcome's message, in characters."""
-MAX_NAMED_FAILURES = 3
-"""The maximum number of failing objects or series that a message names."""
+MAX_OUTCOME_LENGTH = 400  # of an outcome's message, in characters
+MAX_NAMED_FAILURES = 3  # the failing objects or series that a message names
 
 
 class CheckState(StrEnum):
@@ -36,8 +33,7 @@ class CheckState(StrEnum):
 @dataclass(frozen=True, slots=True)
 class CheckOutcome:
     state: CheckState
-    message: str
-    """The observed value, or the error message."""
+    message: str  # the observed value, or the error message
 
 
 class UnusableCredential(Exception):

@@ -46,7 +46,11 @@ def evaluate(check: PrometheusCheck, read_secret: SecretReader, folder: Path) ->
         return CheckOutcome(CheckState.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
 
     outcome = evaluate_response(response, check.url)
-    return replace(outcome, message=_redact(outcome.message, secret_strings))
+    message = outcome.message
+    for secret in secret_strings:
+        if secret:
+            message = message.replace(secret, "(credential)")
+    return replace(outcome, message=message)
 
 
 def _send_query(check: PrometheusCheck, endpoint: Endpoint) -> Response:
@@ -67,13 +71,6 @@ def _send_query(check: PrometheusCheck, endpoint: Endpoint) -> Response:
         raise Unreachable(f"{check.url}: {error}") from error
     finally:
         transport.close()
-
-
-def _redact(message: str, secret_strings: tuple[str, ...]) -> str:
-    for secret in secret_strings:
-        if secret:
-            message = message.replace(secret, "(credential)")
-    return message
 
 
 def _build_endpoint(

@@ -65,8 +65,7 @@ class WorkloadCluster:
     namespace: str
     name: str
     read_secret: SecretReader
-    _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)
-    """The last kubeconfig that was verified to be read-only, kept to avoid repeating the verification."""
+    _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)  # known to be read-only
 
     @contextmanager
     def session(self, secret: str, seconds: float) -> Iterator[Client]:

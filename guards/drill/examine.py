@@ -49,10 +49,7 @@ from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
 
 PARALLEL_CHECKS = 4
-
-MAX_CAUSES = 5
-"""The number of causes that one precondition's row lists."""
-
+MAX_CAUSES = 5  # in one precondition's row
 _CONNECT_COMMAND = "capi-rollout connect"
 
 
@@ -64,10 +61,8 @@ class Drill:
     clock: Clock
     parameters: Parameters
     tools: ProbeTools
-    check_evaluators: Mapping[str, Callable[[], CheckOutcome]]
-    """The function that evaluates each check, by the title of the check's row."""
+    check_evaluators: Mapping[str, Callable[[], CheckOutcome]]  # by the title of the check's row
     receiver: Receiver | None
-    """The destination of notifications, or None if none is configured."""
 
     def run(self, journal: Journal) -> Result:
         """Try everything, and write two output parameters: the result rows, and the inputs for the hooks' trials.
@@ -77,10 +72,7 @@ class Drill:
         try:
             observer = Observer(self.cluster, self.clock, self.parameters)
             snapshot = observer.poll(observer.polled_kinds)
-            rows = [
-                self._cluster_row(snapshot),
-                *_precondition_rows(self.cluster, self.tools, self.parameters, snapshot),
-            ]
+            rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
             journal.write_outputs({CALL_PARAMETER: build_trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
             command = "capi-rollout doctor"
@@ -107,6 +99,28 @@ class Drill:
             return DrillRow("cluster", "bad", str(refusal), next="capi-rollout doctor")
         return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
 
+    def _precondition_rows(self, snapshot: Snapshot) -> Iterator[DrillRow]:
+        """Yield a row for each enabled probe, and for each unmet precondition that needs no probe.
+
+        The probes examine every pool, including those that are up to date.
+        """
+        parameters = self.parameters
+        if not parameters.enforce:
+            return
+
+        probes = parse_probes(parameters.preconditions)
+        prober = Prober(self.cluster, parameters, probes, self.tools, evaluates_all_pools=True)
+        snapshot = prober.with_results(snapshot)
+        for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
+            yield _probe_row(parameters, probe, outcomes)
+
+        poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
+        for outcome in unmet_preconditions(poll):
+            has_probe = any(outcome.rule in rules for rules in RULES_BY_PROBE.values())
+            if not has_probe:
+                title = f"precondition {outcome.rule}"
+                yield DrillRow(title, "bad", outcome_to_finding(outcome).text, next=_command("plan", parameters))
+
     def _check_row(self, title: str) -> DrillRow:
         outcome = self.check_evaluators[title]()
         if outcome.state is CheckState.PASSING:
@@ -117,7 +131,7 @@ class Drill:
             detail = f"cannot be evaluated from a pod: {detail}"
         command = "capi-rollout doctor"
         if _CONNECT_COMMAND in detail:  # the message itself recommends it
-            command = cli_hint("connect", self.parameters.cluster_name, self.parameters.cluster_namespace)
+            command = _command("connect", self.parameters)
         return DrillRow(title, "bad", detail, next=command)
 
     def _send_test_notification(self) -> DrillRow:
@@ -130,30 +144,6 @@ class Drill:
             command = f"kubectl -n {self.parameters.workflow_namespace} describe secret {self.parameters.notify_secret}"
             return DrillRow("notification", "bad", send_error, next=command)
         return DrillRow("notification", "good", f"{self.receiver.form} accepted a test message")
-
-
-def _precondition_rows(
-    cluster: ManagementCluster, tools: ProbeTools, parameters: Parameters, snapshot: Snapshot
-) -> Iterator[DrillRow]:
-    """Yield a row for each enabled probe, and for each unmet precondition that needs no probe.
-
-    The probes examine every pool, including those that are up to date.
-    """
-    if not parameters.enforce:
-        return
-
-    probes = parse_probes(parameters.preconditions)
-    prober = Prober(cluster, parameters, probes, tools, evaluates_all_pools=True)
-    snapshot = prober.with_results(snapshot)
-    for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
-        yield _probe_row(parameters, probe, outcomes)
-
-    poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
-    for outcome in unmet_preconditions(poll):
-        has_probe = any(outcome.rule in rules for rules in RULES_BY_PROBE.values())
-        if not has_probe:
-            title = f"precondition {outcome.rule}"
-            yield DrillRow(title, "bad", outcome_to_finding(outcome).text, next=_command("plan", parameters))
 
 
 def _probe_row(parameters: Parameters, probe: Probe, outcomes: Sequence[PreconditionOutcome]) -> DrillRow:

@@ -46,8 +46,7 @@ from guards.shared.messages.text import printable
 from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0
-USUAL_START_SECONDS = 10.0
-"""The seconds that a pod may be pending before its Events are read."""
+USUAL_START_SECONDS = 10.0  # a pod may be pending for this long before its Events are read
 
 STUCK_POD_GRACE = timedelta(seconds=30)
 """How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""
@@ -59,12 +58,10 @@ _SUCCESS_TEXTS = {
     TrialMethod.STORAGE: "tried with the read-only account; a run verifies any other before each machine",
     TrialMethod.SIDECAR: "its pod starts",
 }
-"""The text of a successful trial's row, by method."""
 _SKIP_REASONS = {
     TrialMethod.REFERENCE: "not tried: a templateRef is never started",
     TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
-"""The text of the row of a hook that cannot be tried, by method."""
 
 _EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200
@@ -144,9 +141,8 @@ def _build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: d
         if row := _row_from_pod(trial, pods_by_template[trial.template], parameters, now):
             rows_by_name[trial.name] = row
 
-    if _expects_more_results(trials_with_pods, pods_by_template, rows_by_name) and not _have_trials_ended(
-        nodes, parameters.call
-    ):
+    expects_more = _expects_more_results(trials_with_pods, pods_by_template, rows_by_name)
+    if expects_more and not _have_trials_ended(nodes, parameters.call):
         return None
     return [
         rows_by_name.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in hook_names
@@ -263,9 +259,7 @@ def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: Verdic
 
 def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:
     """Return the command that creates a Secret with the keys that the hook reads."""
-    keys = [key for name, key in trial.secret_keys if name == secret]
-    if not keys:
-        keys = ["KEY"]  # a placeholder for the operator to fill in
+    keys = [key for name, key in trial.secret_keys if name == secret] or ["KEY"]  # a placeholder for the operator
     files = " ".join(f"--from-file={key}=FILE" for key in keys)
     return f"{kubectl} create secret generic {secret} {files}"
 

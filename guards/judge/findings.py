@@ -2,7 +2,8 @@
 
 A rule examines the machine that a pool would create next, and yields a `RuleFinding` for each fault. The same rules
 serve runs and the *offline* commands, such as `verify`, which read only files. A finding's `RuleLevel` determines
-whether the caller refuses the change, warns about it, or only notes that something was not checked.
+whether the caller refuses the change, warns about it, or only notes that something was not checked. In that last case,
+the finding's text names what was not checked.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -34,16 +35,12 @@ class RuleFinding:
     """What a rule reports about one value in a pool's configuration."""
 
     level: RuleLevel
-    config_object: ConfigObject
-    """The object to correct. Commands put its name before the text."""
-    yaml_node: YamlNode
-    """The value to correct, for its file and line."""
+    config_object: ConfigObject  # the object to correct, whose name commands put before the text
+    yaml_node: YamlNode  # the value to correct, for its file and line
     text: str
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
-    explicit_waiver_name: str = ""
-    """The NAME of the waiver `RULE/NAME`. By default it is the name of the object to correct."""
-    unchecked_summary: str = ""
-    """A short form of the text, for something that offline commands normally cannot check."""
+    explicit_waiver_name: str = ""  # the NAME of the waiver `RULE/NAME`; by default that of the object
+    unchecked_summary: str = ""  # a short text for something that offline commands normally cannot check
     remedy: str = ""
     """The fix, if the text leaves it out. It takes the place of a run's usual advice to correct or revert."""
 
@@ -62,10 +59,8 @@ class Rule:
     """A function that examines a pool's next machine, and the IDs under which its findings are reported."""
 
     find: Callable[[Successor], Iterable[RuleFinding]]
-    precondition_id: RuleId
-    """The id under which a run reports the rule, and by which it is waived in every command."""
-    verify_id: str = ""
-    """The id under which `verify` and `plan --git` report it, if that is another one."""
+    precondition_id: RuleId  # under which a run reports it, and by which it is waived in every command
+    verify_id: str = ""  # under which `verify` and `plan --git` report it, if that is another one
 
     @property
     def name(self) -> str:
@@ -92,8 +87,7 @@ def summarize_unchecked(findings: Iterable[RuleFinding]) -> list[str]:
 
     lines = []
     for text, names in names_by_text.items():
-        distinct_names = dict.fromkeys(names)
-        lines.append(f"not checked: {text} [{join_truncated(distinct_names)}]")
+        lines.append(f"not checked: {text} [{join_truncated(dict.fromkeys(names))}]")
     return lines
 
 
@@ -102,7 +96,7 @@ def summarize_unchecked_briefly(findings: Sequence[RuleFinding]) -> list[str]:
 
     Findings with an `unchecked_summary` are normal offline, and share the last line. The others are given in full.
     """
-    lines = list(summarize_unchecked(finding for finding in findings if not finding.unchecked_summary))
+    lines = summarize_unchecked(finding for finding in findings if not finding.unchecked_summary)
     topics = ", ".join(dict.fromkeys(finding.unchecked_summary for finding in findings if finding.unchecked_summary))
     if topics:
         lines.append(

@@ -19,8 +19,22 @@ from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
-
 OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
+
+
+class _Wording(NamedTuple):
+    """How a finding reports one result of a lookup."""
+
+    level: RuleLevel
+    state: str
+    fix: str = ""
+
+
+_WORDING_BY_STATUS = {
+    Status.FAILED: _Wording(RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
+    Status.UNKNOWN: _Wording(RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
+    Status.SKIPPED: _Wording(RuleLevel.NOT_CHECKED, "cannot be looked up"),
+}
 
 
 def os_image(successor: Successor) -> Iterator[RuleFinding]:
@@ -30,7 +44,7 @@ def os_image(successor: Successor) -> Iterator[RuleFinding]:
     if template:
         images += find_os_images(template, successor.version.text(), is_live=successor.capabilities.has_live_objects)
     if images:
-        yield from check_images(successor, images)
+        yield from _check_images(successor, images)
         return
 
     if successor.environment_name:
@@ -38,7 +52,7 @@ def os_image(successor: Successor) -> Iterator[RuleFinding]:
     if successor.uses_talos and successor.infrastructure_kind not in _TEMPLATES_WITH_A_TALOS_IMAGE:
         return  # the pool may have only an installer
     text = f"{template or successor.infrastructure_kind} names no image or ServerClass that can be checked"
-    yield unchecked_finding(successor, text)
+    yield _unchecked_finding(successor, text)
 
 
 def installer_image(successor: Successor) -> Iterator[RuleFinding]:
@@ -56,17 +70,17 @@ def installer_image(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     if installer := find_installer_image(successor):
-        yield from check_images(successor, [installer])
+        yield from _check_images(successor, [installer])
     elif config.spec.entries("imageFactory"):
         text = "the installer of imageFactory, which only the provider resolves, for a new Machine"
-        yield unchecked_finding(successor, text)
+        yield _unchecked_finding(successor, text)
     else:
-        yield unchecked_finding(successor, "no Talos patch names an installer image")
+        yield _unchecked_finding(successor, "no Talos patch names an installer image")
 
 
 def kubernetes_image(successor: Successor) -> Iterator[RuleFinding]:
     """Check that the kubelet and the other components are published in this version."""
-    yield from check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
+    yield from _check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
 
 
 def _kubeadm_images(successor: Successor) -> Iterator[RequiredImage]:
@@ -108,22 +122,7 @@ def _kubeadm_image(config: ConfigObject, registry: YamlNode | None, name: str, t
     )
 
 
-class _Wording(NamedTuple):
-    """How a finding reports one result of a lookup."""
-
-    level: RuleLevel
-    state: str
-    fix: str = ""
-
-
-_WORDING_BY_STATUS = {
-    Status.FAILED: _Wording(RuleLevel.ERROR, "does not exist", "publish it, or correct the address in git"),
-    Status.UNKNOWN: _Wording(RuleLevel.UNKNOWN, "may be missing", "make it reachable from the step pods"),
-    Status.SKIPPED: _Wording(RuleLevel.NOT_CHECKED, "cannot be looked up"),
-}
-
-
-def check_images(successor: Successor, required_images: Iterable[RequiredImage]) -> Iterator[RuleFinding]:
+def _check_images(successor: Successor, required_images: Iterable[RequiredImage]) -> Iterator[RuleFinding]:
     """Yield a finding for each image that is missing, or whose existence could not be confirmed."""
     look_up = successor.capabilities.look_up_image
     for required in required_images:
@@ -136,10 +135,10 @@ def check_images(successor: Successor, required_images: Iterable[RequiredImage])
         elif problem := _offline_failure(required.image):
             yield _make_finding(required, problem)
         else:
-            yield unchecked_finding(successor, OFFLINE_MESSAGE)
+            yield _unchecked_finding(successor, OFFLINE_MESSAGE)
 
 
-def unchecked_finding(successor: Successor, text: str) -> RuleFinding:
+def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
     """Report that an image was not checked. `text` gives the reason to a command that can look images up."""
     pool = successor.pool
     if successor.capabilities.look_up_image:
@@ -161,7 +160,6 @@ def _offline_failure(image: Image) -> ImageProblem | None:
 
 
 def _make_finding(required: RequiredImage, problem: ImageProblem) -> RuleFinding:
-    """Turn the failed lookup of an image into a finding with a cause and a fix."""
     level, state, fix = _choose_wording(required, problem)
 
     # An image that the machine may never pull must not hold a run.

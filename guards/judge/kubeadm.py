@@ -70,9 +70,7 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
     before = successor.before_change
     version = successor.version.text()
     provider_version = parse_version_numbers(successor.kubeadm_provider_version)
-    if not before or not successor.is_control_plane:
-        return
-    if successor.bootstrap_kind != "KubeadmConfig":
+    if not before or not successor.is_control_plane or successor.bootstrap_kind != "KubeadmConfig":
         return
     if not needs_kubelet_binding(before.version.text(), version):
         return

@@ -35,9 +35,8 @@ _VERSION = re.compile(
     r"|1\.(\d\d?)(?:\.(\d\d?))?"  # 1.34, 1.34.2
     r")(?!\d)"
 )
-"""A version as in `v1-34`, `1_34_2` or `1.34.2`. The groups that match are the minor version and any patch."""
-_MAX_SEARCHED_CHARS = 1000
-"""How much of an image's name is searched for versions."""
+"""The groups that match are the minor version and any patch."""
+_MAX_SEARCHED_CHARS = 1000  # of an image's name
 
 
 def find_os_images(template: ConfigObject, version: str, *, is_live: bool = False) -> Iterator[RequiredImage]:
@@ -46,10 +45,10 @@ def find_os_images(template: ConfigObject, version: str, *, is_live: bool = Fals
     `is_live` says that the template was read from a cluster, so that nothing will replace a variable in it any more.
     """
     if template.kind == "TinkerbellMachineTemplate":
-        yield from tinkerbell_images(template, version)
+        yield from _tinkerbell_images(template, version)
         return
 
-    for field_path, node in string_fields(template.spec):
+    for field_path, node in _string_fields(template.spec):
         if _is_image_url(field_path, node.value) and (is_live or _is_literal_url(template, node.value)):
             yield from _files_at_url(template, field_path, node)
         elif _is_disk_image(field_path, node.value) and (is_live or is_literal_image(template, node.value)):
@@ -97,17 +96,17 @@ def _files_at_url(template: ConfigObject, field_path: str, node: YamlNode) -> It
     )
 
 
-def string_fields(node: YamlNode, field_path: str = "") -> Iterator[tuple[str, YamlNode]]:
+def _string_fields(node: YamlNode, field_path: str = "") -> Iterator[tuple[str, YamlNode]]:
     """Yield each string below `node` with its dotted path, such as `image.url`. Paths omit list indexes."""
     if isinstance(node.value, str):
         yield field_path, node
     for key, child in node.entries().items():
-        yield from string_fields(child, f"{field_path}.{key}".lstrip("."))
+        yield from _string_fields(child, f"{field_path}.{key}".lstrip("."))
     for child in node.items():
-        yield from string_fields(child, field_path)
+        yield from _string_fields(child, field_path)
 
 
-def tinkerbell_images(template: ConfigObject, version: str) -> Iterator[RequiredImage]:
+def _tinkerbell_images(template: ConfigObject, version: str) -> Iterator[RequiredImage]:
     """Yield the image of a Tinkerbell template, unless a part of its address comes from the cluster or the hardware.
 
     Source: controller/machine/template.go of the provider.
@@ -152,19 +151,18 @@ class ImageName(NamedTuple):
 
     field_path: str
     yaml_node: YamlNode
-    versions: list[tuple[int, ...]]
-    """The versions 1.Y or 1.Y.Z in that name."""
+    versions: list[tuple[int, ...]]  # 1.Y or 1.Y.Z
 
 
 def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
     """Yield each field that names an image, with the versions in that name."""
-    for field_path, node in string_fields(template.spec):
+    for field_path, node in _string_fields(template.spec):
         names_image = _IMAGE_NAME_FIELD.search(field_path) and "checksum" not in field_path.lower()
         if names_image and "\n" not in node.value:
             yield ImageName(field_path, node, _versions_in(node.value))
 
     if template.kind == "TinkerbellMachineTemplate":
-        for required in tinkerbell_images(template, version=""):
+        for required in _tinkerbell_images(template, version=""):
             if "\n" in required.yaml_node.text():  # an inline template, which the loop above has skipped
                 yield ImageName("IMG_URL", required.yaml_node, _versions_in(required.image.display_name))
 

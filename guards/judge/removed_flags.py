@@ -33,6 +33,7 @@ _BOOLEANS = {
 """The spellings that the components accept for the value of a feature gate."""
 _ADMISSION_PLUGIN_FLAGS = ("enable-admission-plugins", "disable-admission-plugins")
 
+# The kubelet does not start with a reserved label. Source: ValidateKubeletFlags in Kubernetes.
 _RESERVED_LABEL = re.compile(r"([-a-z0-9]+\.){0,8}(kubernetes|k8s)\.io/[-\w.]{0,63}")
 _KUBELET_NAMESPACES = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io/.*")
 _ALLOWED_LABELS = {
@@ -57,10 +58,8 @@ _DOCUMENT_KINDS = {
     KUBELET: "KubeletConfig",
 }
 """The documents that configure the components from Talos 1.14 on."""
-_MAIN_KIND, _ = MAIN_DOCUMENT
-"""Talos documents are keyed by (kind, name). The main one has the sections `machine` and `cluster`."""
-_KUBERNETES_2 = (2, 0)
-"""There is no Kubernetes 2, so an image tag of 2.0 or higher follows the image's own numbering."""
+_MAIN_KIND, _ = MAIN_DOCUMENT  # the kind of the document that has the sections `machine` and `cluster`
+_KUBERNETES_2 = (2, 0)  # there is none, so a tag of 2.0 or higher follows the image's own numbering
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -69,46 +68,8 @@ class Setting:
 
     name: str
     value: YamlNode
-    config_object: ConfigObject
-    """The object that contains the setting."""
-    field_path: str
-    """The path of the setting in its object, for messages."""
-
-
-class InvalidSetting(NamedTuple):
-    """A setting that keeps a component from starting."""
-
-    setting: Setting
-    description: str
-    """Completes "does not start with ...", as in "the removed flag log-dir"."""
-
-
-class _FeatureGate(NamedTuple):
-    setting: Setting
-    is_enabled: bool | None
-    """None if the value is not a boolean."""
-
-
-def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
-    """Report each setting with which a component of the new machine would not start.
-
-    Despite its name, this rule covers all four kinds of setting. It also reports a version that is too new for `table`.
-    """
-    configured_components = find_components(successor)
-    for component in configured_components:
-        for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
-            for setting, description in check(component):
-                yield _make_finding(component, setting, description)
-
-    newest_version = max((component.version for component in configured_components), default=flag_table.NEWEST)
-    if newest_version > flag_table.NEWEST:
-        # The text of a NOT_CHECKED finding names what could not be checked.
-        text = (
-            f"which flags and feature gates Kubernetes {format_minor_version(newest_version)} has removed; "
-            f"this release knows them up to {format_minor_version(flag_table.NEWEST)}, "
-            "so read the release notes of Kubernetes"
-        )
-        yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
+    config_object: ConfigObject  # the object that contains the setting
+    field_path: str  # in that object, for messages
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -117,12 +78,42 @@ class Component:
 
     name: str
     version: MinorVersion
-    flags: tuple[Setting, ...]
-    """The flags in command-line order. Each `_` in a name is replaced by `-`, as the components do."""
-    config_file_feature_gates: tuple[Setting, ...] = ()
-    """The feature gates in the kubelet's configuration file."""
-    is_certain: bool = True
-    """False if the image's tag shows no Kubernetes version, so that the pool's version is assumed."""
+    flags: tuple[Setting, ...]  # in command-line order, with `-` for each `_` in a name, as the components do
+    config_file_feature_gates: tuple[Setting, ...] = ()  # those of the kubelet
+    is_certain: bool = True  # False if the image's tag shows no Kubernetes version, so that the pool's is assumed
+
+
+class InvalidSetting(NamedTuple):
+    """A setting that keeps a component from starting."""
+
+    setting: Setting
+    description: str  # completes "does not start with ...", as in "the removed flag log-dir"
+
+
+class _FeatureGate(NamedTuple):
+    setting: Setting
+    is_enabled: bool | None  # None if the value is not a boolean
+
+
+def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
+    """Report each setting with which a component of the new machine would not start.
+
+    Despite its name, this rule covers all four kinds of setting. It also reports a version that the table lacks.
+    """
+    configured_components = _find_components(successor)
+    for component in configured_components:
+        for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
+            for setting, description in check(component):
+                yield _make_finding(component, setting, description)
+
+    newest_version = max((component.version for component in configured_components), default=flag_table.NEWEST)
+    if newest_version > flag_table.NEWEST:
+        text = (
+            f"which flags and feature gates Kubernetes {format_minor_version(newest_version)} has removed; "
+            f"this release knows them up to {format_minor_version(flag_table.NEWEST)}, "
+            "so read the release notes of Kubernetes"
+        )
+        yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
 
 
 def _make_finding(component: Component, setting: Setting, description: str) -> RuleFinding:
@@ -151,7 +142,7 @@ def _removed_flags(component: Component) -> Iterator[InvalidSetting]:
 
 
 def _removed_plugins(component: Component) -> Iterator[InvalidSetting]:
-    if component.name != flag_table.API_SERVER:
+    if component.name != API_SERVER:
         return
     for flag, plugin in _split_flag_values(component, *_ADMISSION_PLUGIN_FLAGS):
         if _is_in_effect(flag_table.REMOVED_PLUGINS.get(plugin), component.version):
@@ -159,12 +150,19 @@ def _removed_plugins(component: Component) -> Iterator[InvalidSetting]:
 
 
 def _reserved_labels(component: Component) -> Iterator[InvalidSetting]:
-    if component.name != flag_table.KUBELET:
+    if component.name != KUBELET:
         return
     for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
-        if is_forbidden_label(key):
+        if _is_forbidden_label(key):
             yield InvalidSetting(flag, f"the reserved label {key} in node-labels")
+
+
+def _is_forbidden_label(label: str) -> bool:
+    """Return whether this key is in a namespace of Kubernetes, and is not one that a kubelet may set itself."""
+    if label in _ALLOWED_LABELS or _KUBELET_NAMESPACES.fullmatch(label):
+        return False
+    return bool(_RESERVED_LABEL.fullmatch(label))
 
 
 def _refused_gates(component: Component) -> Iterator[InvalidSetting]:
@@ -230,14 +228,7 @@ def _is_in_effect(since: MinorVersion | None, version: MinorVersion) -> bool:
     return since is not None and since <= version
 
 
-def is_forbidden_label(label: str) -> bool:
-    """Return whether this key is in a namespace of Kubernetes, and is not one that a kubelet may set itself."""
-    if label in _ALLOWED_LABELS or _KUBELET_NAMESPACES.fullmatch(label):
-        return False
-    return bool(_RESERVED_LABEL.fullmatch(label))
-
-
-def find_components(successor: Successor) -> list[Component]:
+def _find_components(successor: Successor) -> list[Component]:
     """Return the components of the machine that are given any flag or feature gate."""
     pool_version = parse_minor_version(successor.version.text())
     if pool_version is None:
@@ -266,10 +257,10 @@ def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
     field_path = ".".join(path)
     for name, value_node in config.spec.entries(*path).items():
         if value_node.value is not None:
-            yield Setting(_normalize_flag_name(name), value_node, config_object=config, field_path=field_path)
+            yield Setting(_normalize_flag_name(name), value_node, config, field_path)
     for entry in config.spec.items(*path):
         value_node = YamlNode(entry.text("value"), entry.place)
-        yield Setting(_normalize_flag_name(entry.text("name")), value_node, config_object=config, field_path=field_path)
+        yield Setting(_normalize_flag_name(entry.text("name")), value_node, config, field_path)
 
 
 def _talos_components(successor: Successor, pool_version: MinorVersion) -> Iterator[Component]:
@@ -319,9 +310,7 @@ def _talos_settings(rendered_config: RenderedConfig, kind: str, *path: str) -> I
             patch = rendered_config.find_source_patch(value_node)
             if patch and value_node.value is not None:
                 location = f"{field_path} of {patch.name}"
-                yield Setting(
-                    _normalize_flag_name(name), value_node, config_object=patch.config_object, field_path=location
-                )
+                yield Setting(_normalize_flag_name(name), value_node, patch.config_object, location)
 
 
 def _image_version(successor: Successor, component_name: str) -> MinorVersion | None:
@@ -337,10 +326,8 @@ def _image_version(successor: Successor, component_name: str) -> MinorVersion | 
 
 def _is_disabled(rendered_config: RenderedConfig, component_name: str) -> bool:
     """Return whether a patch turns the component off. `YamlNode.text` gives a boolean as "True" or "False"."""
-    if (
-        rendered_config.main_document.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[component_name], "disabled")
-        == "True"
-    ):
+    key = _CONTROL_PLANE_KEYS[component_name]
+    if rendered_config.main_document.text("machine", "controlPlane", key, "disabled") == "True":
         return True
     document = rendered_config.documents.get((_DOCUMENT_KINDS[component_name], UNNAMED))
     return document is not None and document.text("enabled") == "False"

@@ -13,19 +13,12 @@ _IMAGE_PLACEHOLDER = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
 
 @dataclass(frozen=True, slots=True)
 class RequiredImage:
-    """An image that a new machine needs."""
-
-    role: str
-    """The image's role in messages, such as `OS image`."""
-    config_object: ConfigObject
-    """The object that names the image."""
-    yaml_node: YamlNode
-    """The value in that object, for its file and line."""
+    role: str  # for messages, such as `OS image`
+    config_object: ConfigObject  # the object that names the image
+    yaml_node: YamlNode  # the value in that object, for its file and line
     image: Image
-    is_explicit: bool = True
-    """Whether the user has written the image's name. False for a default that follows from the Kubernetes version."""
-    is_certain: bool = True
-    """False if the machine may work without it."""
+    is_explicit: bool = True  # False for a default that follows from the Kubernetes version
+    is_certain: bool = True  # False if the machine may work without it
     must_be_reachable: bool = False
     """Whether a run waits if it cannot reach the image's server. If not, it waits only if the image is missing."""
 

@@ -21,16 +21,6 @@ from guards.judge.removed_flags import removed_flag
 from guards.judge.successor import SERVER_KEYS, ConfigObject, Successor
 from guards.judge.talos import rules as talos_rules
 
-VERSION_STEP_RULES = (
-    Rule(versions.minor_skip, precondition_id="minor-skip"),
-    Rule(versions.downgrade, precondition_id="downgrade"),
-)
-"""The rules that compare a pool's new Kubernetes version with its previous one."""
-SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
-
-GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
-"""The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
-
 RuleFunction = Callable[[Successor], Iterable[RuleFinding]]
 
 
@@ -69,6 +59,17 @@ def _customized_successors(successor: Successor) -> list[Successor]:
 
 def _is_customized(server: ConfigObject) -> bool:
     return any(server.spec.at(key) for key in SERVER_KEYS)
+
+
+VERSION_STEP_RULES = (
+    Rule(versions.minor_skip, precondition_id="minor-skip"),
+    Rule(versions.downgrade, precondition_id="downgrade"),
+)
+"""The rules that compare a pool's new Kubernetes version with its previous one."""
+SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
+
+GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
+"""The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
 
 
 ETCD_RULE = Rule(on_each_server(etcd_too_old), precondition_id="downgrade")

@@ -25,8 +25,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-NO_LOCATION = SourceLocation("", 0)
-"""The location of a value that was not read from a file."""
+NO_LOCATION = SourceLocation("", 0)  # of a value that was not read from a file
 SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
 """The keys of a Sidero Server's spec that shape its machine. Others can hold the BMC password."""
 
@@ -72,10 +71,8 @@ class ConfigObject:
 
     False for a Server that the pool may not be given, and for a template that a ClusterClass may patch.
     """
-    is_substituted: bool = True
-    """False if the object is known to be applied with its variables as they are written."""
-    is_init_config: bool = False
-    """True for `controlPlaneConfig.init`, which only the first machine of a new cluster gets."""
+    is_substituted: bool = True  # False if it is known to be applied with its variables as they are written
+    is_init_config: bool = False  # `controlPlaneConfig.init`, which only the first machine of a new cluster gets
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -121,16 +118,12 @@ class Capabilities:
 
     parse_documents: Callable[[YamlNode], list[YamlNode]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
-    get_talosctl: "Callable[[], Talosctl] | None" = None
-    """Returns talosctl, or raises TalosctlUnavailable."""
-    look_up_image: Callable[[Image], ImageProblem | None] | None = None
-    """Returns None if the image exists."""
+    get_talosctl: "Callable[[], Talosctl] | None" = None  # may raise TalosctlUnavailable
+    look_up_image: Callable[[Image], ImageProblem | None] | None = None  # returns None if the image exists
     assumes_tested_provider: bool = True
     """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
-    may_have_placeholders: bool = False
-    """Whether the objects may still contain placeholders or encrypted values, as files in git do."""
-    has_live_objects: bool = False
-    """Whether the objects have been applied, so that nothing replaces a placeholder any more."""
+    may_have_placeholders: bool = False  # or encrypted values, as files in git do
+    has_live_objects: bool = False  # they have been applied, so that nothing replaces a placeholder any more
     cache: dict[Any, Any] = field(default_factory=dict)
     """A cache for slow results. It outlives a Successor, so a key must include all that the result depends on."""
 
@@ -141,44 +134,25 @@ class Successor:
 
     pool: ConfigObject
     is_control_plane: bool
-    version: YamlNode
-    """The Kubernetes version. Its text is empty if the pool sets none."""
-    bootstrap_kind: str = ""
-    """`TalosConfig`, `KubeadmConfig` or another kind. Empty if it is unknown."""
-    bootstrap: ConfigObject | None = None
-    """The bootstrap template, or for a control plane the object itself."""
-    infrastructure_kind: str = ""
-    """The kind of the machine template, which is known even if the template is not at hand."""
-    infrastructure: ConfigObject | None = None
-    """The machine template, such as a MetalMachineTemplate."""
-    server_class: ConfigObject | None = None
-    """The Sidero ServerClass from which the machine template takes its Servers."""
-    candidate_servers: tuple[ConfigObject, ...] | None = None
-    """The Sidero Servers that the pool may be given."""
-    assumed_server: ConfigObject | None = None
-    """The Server that the machine is assumed to get. servers.py sets it to each candidate in turn."""
-    environments: Mapping[str, ConfigObject] = field(default_factory=dict)
-    """The Sidero Environments that are at hand, by name."""
-    cluster_network: YamlNode | None = None
-    """The Cluster's `spec.clusterNetwork`."""
-    control_plane_provider: str = ""
-    """The cluster's `controlPlaneProvider`, such as `talos-community`. Empty if it is unknown."""
-    talos_provider_releases: frozenset[str] = frozenset()
-    """The releases of the Talos bootstrap provider that were found, such as `0.6.12`. Normally there is one."""
-    provider_talos_version: MinorVersion | None = None
-    """The Talos version that the installed bootstrap provider is built on."""
-    kubeadm_provider_version: str = ""
-    """The release of Cluster API's kubeadm control-plane provider, such as `v1.12.3`. Empty if it is unknown."""
-    skipped_preflight_checks: tuple[str, ...] = ()
-    """For a MachineDeployment, the checks that Cluster API skips before it creates a machine."""
-    is_rolling: bool = False
-    """Whether the pool's machines are known to be replaced."""
-    control_plane: "Successor | None" = None
-    """For a MachineDeployment, the next machine of its cluster's control plane."""
-    before_change: "Successor | None" = None
-    """The same pool before the change."""
-    members: tuple[Member, ...] | None = None
-    """For a Talos control plane, the etcd members that the machine would join."""
+    version: YamlNode  # of Kubernetes; its text is empty if the pool sets none
+    bootstrap_kind: str = ""  # `TalosConfig`, `KubeadmConfig` or another kind; empty if it is unknown
+    bootstrap: ConfigObject | None = None  # the bootstrap template, or for a control plane the object itself
+    infrastructure_kind: str = ""  # known even if the machine template is not at hand
+    infrastructure: ConfigObject | None = None  # the machine template, such as a MetalMachineTemplate
+    server_class: ConfigObject | None = None  # from which Sidero takes the machine template's Servers
+    candidate_servers: tuple[ConfigObject, ...] | None = None  # the Sidero Servers that the pool may be given
+    assumed_server: ConfigObject | None = None  # the Server that it gets; `on_each_server` tries each candidate
+    environments: Mapping[str, ConfigObject] = field(default_factory=dict)  # those of Sidero, by name
+    cluster_network: YamlNode | None = None  # the Cluster's `spec.clusterNetwork`
+    control_plane_provider: str = ""  # such as `talos-community`; empty if it is unknown
+    talos_provider_releases: frozenset[str] = frozenset()  # of the bootstrap provider, such as `0.6.12`; normally one
+    provider_talos_version: MinorVersion | None = None  # the Talos that the bootstrap provider is built on
+    kubeadm_provider_version: str = ""  # of the control-plane provider, such as `v1.12.3`; empty if it is unknown
+    skipped_preflight_checks: tuple[str, ...] = ()  # those that Cluster API skips for a MachineDeployment
+    is_rolling: bool = False  # whether the pool's machines are known to be replaced
+    control_plane: "Successor | None" = None  # for a MachineDeployment, the next machine of its control plane
+    before_change: "Successor | None" = None  # the same pool
+    members: tuple[Member, ...] | None = None  # for a Talos control plane, the etcd members that it would join
     capabilities: Capabilities = field(default_factory=Capabilities)
     _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
 

@@ -26,8 +26,33 @@ INSTALLER = "installer"
 ETCD = "etcd"
 _KUBERNETES_REGISTRY = "registry.k8s.io"
 
-Documents = dict[tuple[str, str], Any]
-"""Talos config documents by (kind, name). Both are empty for the main machine config."""
+_PlainDocuments = dict[tuple[str, str], Any]  # the documents of a rendering, as plain values
+
+
+class Component(NamedTuple):
+    """A program that Talos runs from a container image, and where the configuration names that image."""
+
+    name: str
+    section: tuple[str, str]  # the parent of its `image` in the main document
+    kind: str = ""  # the document that replaces that section from Talos 1.14 on, if there is one
+    registry: str = ""  # of its default image, if that is named after the Kubernetes version
+    path_in_kind: tuple[str, ...] = ()  # the parent of its `image` in the document `kind`
+
+
+_COMPONENTS = (
+    Component(INSTALLER, ("machine", "install"), "UnattendedInstallConfig", path_in_kind=("installer",)),
+    Component("kubelet", ("machine", "kubelet"), kind="KubeletConfig", registry="ghcr.io/siderolabs"),
+    Component("kube-apiserver", ("cluster", "apiServer"), kind="KubeAPIServerConfig", registry=_KUBERNETES_REGISTRY),
+    Component(
+        "kube-controller-manager",
+        ("cluster", "controllerManager"),
+        kind="KubeControllerManagerConfig",
+        registry=_KUBERNETES_REGISTRY,
+    ),
+    Component("kube-scheduler", ("cluster", "scheduler"), kind="KubeSchedulerConfig", registry=_KUBERNETES_REGISTRY),
+    Component("kube-proxy", ("cluster", "proxy"), kind="KubeProxyConfig", registry=_KUBERNETES_REGISTRY),
+    Component(ETCD, ("cluster", "etcd")),
+)
 
 
 def require_images(successor: Successor) -> dict[str, RequiredImage]:
@@ -42,20 +67,6 @@ def require_images(successor: Successor) -> dict[str, RequiredImage]:
         raise ValueError("the images cannot be determined from the Talos patches") from None
 
 
-def find_installer_image(successor: Successor) -> RequiredImage | None:
-    return images_by_component(successor).get(INSTALLER)
-
-
-def kubernetes_images(successor: Successor) -> list[RequiredImage]:
-    """Return the images whose tag is a Kubernetes version."""
-    return [image for name, image in images_by_component(successor).items() if name not in (INSTALLER, ETCD)]
-
-
-def component_images(successor: Successor) -> list[RequiredImage]:
-    """Return the images of Kubernetes and etcd, which are all images except the installer."""
-    return [image for name, image in images_by_component(successor).items() if name != INSTALLER]
-
-
 def image_tag(image: Image) -> str:
     without_digest = image.display_name.partition("@")[0]
     name_and_tag = without_digest.rpartition("/")[2]  # the registry can have a colon too, before its port
@@ -68,6 +79,20 @@ def images_by_component(successor: Successor) -> dict[str, RequiredImage]:
         return require_images(successor)
     except ValueError:
         return {}
+
+
+def find_installer_image(successor: Successor) -> RequiredImage | None:
+    return images_by_component(successor).get(INSTALLER)
+
+
+def kubernetes_images(successor: Successor) -> list[RequiredImage]:
+    """Return the images whose tag is a Kubernetes version."""
+    return [image for name, image in images_by_component(successor).items() if name not in (INSTALLER, ETCD)]
+
+
+def component_images(successor: Successor) -> list[RequiredImage]:
+    """Return the images of Kubernetes and etcd, which are all images except the installer."""
+    return [image for name, image in images_by_component(successor).items() if name != INSTALLER]
 
 
 def _find_images(successor: Successor) -> dict[str, RequiredImage]:
@@ -86,20 +111,6 @@ def _find_images(successor: Successor) -> dict[str, RequiredImage]:
     return images
 
 
-class Component(NamedTuple):
-    """A program that Talos runs from a container image, and where the configuration names that image."""
-
-    name: str
-    section: tuple[str, str]
-    """The parent of its `image` in the main document."""
-    kind: str = ""
-    """The document that replaces that section from Talos 1.14 on, if there is one."""
-    registry: str = ""
-    """The registry of its default image, if that is named after the Kubernetes version."""
-    path_in_kind: tuple[str, ...] = ()
-    """The parent of its `image` in the document `kind`."""
-
-
 class _ImageFinder:
     """Finds the images in a Talos configuration to which all patches have been applied."""
 
@@ -108,15 +119,15 @@ class _ImageFinder:
         self.config = config
         self.rendering = rendering
         self.documents = {key: node.to_python() for key, node in rendering.documents.items()}
-        self.mirrors = dict(find_mirrors(self.documents))
-        self.private_registries = list(find_private_registries(self.documents))
+        self.mirrors = dict(_find_mirrors(self.documents))
+        self.private_registries = list(_find_private_registries(self.documents))
         main_document = self.documents.get(MAIN_DOCUMENT)
-        self.has_image_cache = get_nested(main_document, "machine", "features", "imageCache", "localEnabled")
+        self.has_image_cache = _get_nested(main_document, "machine", "features", "imageCache", "localEnabled")
 
     def find(self, component: Component) -> RequiredImage | None:
         """Return the component's image, or None if the machine does not run it or its image is unknown."""
-        settings = component_settings(self.documents, component)
-        if not runs_on(self.successor, component, settings):
+        settings = _component_settings(self.documents, component)
+        if not _runs_on(self.successor, component, settings):
             return None
         if reference := settings.get("image"):
             return self._explicit_image(component, reference)
@@ -125,7 +136,7 @@ class _ImageFinder:
         return None
 
     def _explicit_image(self, component: Component, reference: str) -> RequiredImage | None:
-        yaml_node = image_node(self.rendering, component)
+        yaml_node = _image_node(self.rendering, component)
         patch = self.rendering.find_source_patch(yaml_node)
         config_object = patch.config_object if patch else self.config
         is_final = self.successor.capabilities.has_live_objects or is_literal_image(config_object, reference)
@@ -154,32 +165,16 @@ class _ImageFinder:
         )
 
 
-_COMPONENTS = (
-    Component(INSTALLER, ("machine", "install"), "UnattendedInstallConfig", path_in_kind=("installer",)),
-    Component("kubelet", ("machine", "kubelet"), kind="KubeletConfig", registry="ghcr.io/siderolabs"),
-    Component("kube-apiserver", ("cluster", "apiServer"), kind="KubeAPIServerConfig", registry=_KUBERNETES_REGISTRY),
-    Component(
-        "kube-controller-manager",
-        ("cluster", "controllerManager"),
-        kind="KubeControllerManagerConfig",
-        registry=_KUBERNETES_REGISTRY,
-    ),
-    Component("kube-scheduler", ("cluster", "scheduler"), kind="KubeSchedulerConfig", registry=_KUBERNETES_REGISTRY),
-    Component("kube-proxy", ("cluster", "proxy"), kind="KubeProxyConfig", registry=_KUBERNETES_REGISTRY),
-    Component(ETCD, ("cluster", "etcd")),
-)
-
-
-def component_settings(documents: Documents, component: Component) -> dict[str, Any]:
+def _component_settings(documents: _PlainDocuments, component: Component) -> dict[str, Any]:
     """Return a component's settings. Its own document overrides its section of the main document."""
-    in_main: dict[str, Any] = get_nested(documents.get(MAIN_DOCUMENT), *component.section) or {}
+    in_main: dict[str, Any] = _get_nested(documents.get(MAIN_DOCUMENT), *component.section) or {}
     in_document: dict[str, Any] = {}
     if component.kind:
-        in_document = get_nested(documents.get((component.kind, UNNAMED)), *component.path_in_kind) or {}
+        in_document = _get_nested(documents.get((component.kind, UNNAMED)), *component.path_in_kind) or {}
     return in_main | in_document
 
 
-def runs_on(successor: Successor, component: Component, settings: dict[str, Any]) -> bool:
+def _runs_on(successor: Successor, component: Component, settings: dict[str, Any]) -> bool:
     """Return whether the machine runs the component. Those under `cluster` are configured by the control plane."""
     if settings.get("disabled") is True or settings.get("enabled") is False:
         return False
@@ -187,7 +182,7 @@ def runs_on(successor: Successor, component: Component, settings: dict[str, Any]
     return successor.is_control_plane or top_level_key != "cluster"
 
 
-def image_node(rendering: RenderedConfig, component: Component) -> YamlNode:
+def _image_node(rendering: RenderedConfig, component: Component) -> YamlNode:
     """Return the YAML value that sets the component's image, for its file and line."""
     if component.kind:
         document = rendering.documents.get((component.kind, UNNAMED))
@@ -197,9 +192,9 @@ def image_node(rendering: RenderedConfig, component: Component) -> YamlNode:
     return node
 
 
-def find_mirrors(documents: Documents) -> Iterator[tuple[str, Mirror]]:
+def _find_mirrors(documents: _PlainDocuments) -> Iterator[tuple[str, Mirror]]:
     """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
-    in_main = get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "mirrors") or {}
+    in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "mirrors") or {}
     for registry, mirror in in_main.items():
         if mirror:
             overrides_path = bool(mirror.get("overridePath"))
@@ -214,9 +209,9 @@ def find_mirrors(documents: Documents) -> Iterator[tuple[str, Mirror]]:
             yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
 
 
-def find_private_registries(documents: Documents) -> Iterator[str]:
+def _find_private_registries(documents: _PlainDocuments) -> Iterator[str]:
     """Yield the registries for which the machine has credentials or TLS settings."""
-    in_main = get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "config") or {}
+    in_main = _get_nested(documents.get(MAIN_DOCUMENT), "machine", "registries", "config") or {}
     for registry, settings in in_main.items():
         if settings:
             yield registry
@@ -225,7 +220,7 @@ def find_private_registries(documents: Documents) -> Iterator[str]:
             yield registry
 
 
-def get_nested(value: Any, *keys: str) -> Any:
+def _get_nested(value: Any, *keys: str) -> Any:
     """Return the value under these keys of nested dictionaries, or None if one is missing."""
     for key in keys:
         if not value:

@@ -61,10 +61,8 @@ class TalosVersion:
     """One of a new machine's four Talos versions, and how it is known."""
 
     version: MinorVersion
-    description: str
-    """The version and its origin for a message, such as `the installer of Talos v1.12.3`."""
-    is_certain: bool
-    """False if the version is only a guess, so that a mismatch is a warning."""
+    description: str  # for a message, such as `the installer of Talos v1.12.3`
+    is_certain: bool  # False if the version is only a guess, so that a mismatch is a warning
 
 
 def find_talos_version_node(successor: Successor) -> YamlNode | None:

@@ -93,39 +93,6 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
             yield _make_finding(successor, talos, kubernetes, text)
 
 
-def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
-    """Report as not checked each version of Talos or its bootstrap provider that the other rules' tables lack."""
-    config = successor.talos_config
-    if config is None:
-        return
-
-    subjects = []
-    for release in sorted(successor.talos_provider_releases - TALOS_BY_PROVIDER_RELEASE.keys()):
-        subjects.append(
-            f"the Talos on which the bootstrap provider {release[:MAX_QUOTED_VERSION_CHARS]} is built, "
-            "and whether the machines can read what it generates; read its release notes"
-        )
-
-    talos = find_running_talos(successor) or find_declared_talos(successor)
-    if talos and talos.version not in KUBERNETES_RANGE_BY_TALOS:
-        oldest, newest = min(KUBERNETES_RANGE_BY_TALOS), max(KUBERNETES_RANGE_BY_TALOS)
-        subjects.append(
-            f"which Kubernetes versions Talos {format_minor_version(talos.version)} supports; this release knows "
-            f"Talos {format_minor_version(oldest)} to {format_minor_version(newest)}, so read its support matrix"
-        )
-
-    target = declared_talos_version(successor) or resolve_talos_version(successor, config)
-    if target and target > max(TESTED_TALOS, talosctl_version(successor) or TESTED_TALOS):
-        version = format_minor_version(target)
-        subjects.append(
-            f"the keys and generated documents of a configuration for Talos {version}; this release knows them up to "
-            f"{format_minor_version(TESTED_TALOS)}, so validate it with talosctl {version}"
-        )
-
-    for subject in subjects:
-        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, subject)
-
-
 def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
     images = kubernetes_images(successor)
@@ -133,21 +100,13 @@ def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     all_pinned = bool(images) and len(pinned) == len(images)
     version = parse_minor_version(successor.version.text())
     if version and not all_pinned:
-        yield _KubernetesVersion(
-            version=version,
-            description=f"version is {successor.version.text()[:MAX_QUOTED_VERSION_CHARS]}",
-            config_object=successor.pool,
-            yaml_node=successor.version,
-        )
+        description = f"version is {successor.version.text()[:MAX_QUOTED_VERSION_CHARS]}"
+        yield _KubernetesVersion(version, description, successor.pool, successor.version)
     for required in pinned:
         tag = image_tag(required.image)
         if version := parse_minor_version(tag):
-            yield _KubernetesVersion(
-                version=version,
-                description=f"the {required.role} has the tag {tag}",
-                config_object=required.config_object,
-                yaml_node=required.yaml_node,
-            )
+            description = f"the {required.role} has the tag {tag}"
+            yield _KubernetesVersion(version, description, required.config_object, required.yaml_node)
 
 
 def _make_finding(successor: Successor, talos: TalosVersion, kubernetes: _KubernetesVersion, text: str) -> RuleFinding:
@@ -208,3 +167,36 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[RuleFinding]:
     if installer := find_installer_image(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
         yield RuleFinding(RuleLevel.WARNING, installer.config_object, installer.yaml_node, text)
+
+
+def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
+    """Report as not checked each version of Talos or its bootstrap provider that the other rules' tables lack."""
+    config = successor.talos_config
+    if config is None:
+        return
+
+    subjects = []
+    for release in sorted(successor.talos_provider_releases - TALOS_BY_PROVIDER_RELEASE.keys()):
+        subjects.append(
+            f"the Talos on which the bootstrap provider {release[:MAX_QUOTED_VERSION_CHARS]} is built, "
+            "and whether the machines can read what it generates; read its release notes"
+        )
+
+    talos = find_running_talos(successor) or find_declared_talos(successor)
+    if talos and talos.version not in KUBERNETES_RANGE_BY_TALOS:
+        oldest, newest = min(KUBERNETES_RANGE_BY_TALOS), max(KUBERNETES_RANGE_BY_TALOS)
+        subjects.append(
+            f"which Kubernetes versions Talos {format_minor_version(talos.version)} supports; this release knows "
+            f"Talos {format_minor_version(oldest)} to {format_minor_version(newest)}, so read its support matrix"
+        )
+
+    target = declared_talos_version(successor) or resolve_talos_version(successor, config)
+    if target and target > max(TESTED_TALOS, talosctl_version(successor) or TESTED_TALOS):
+        version = format_minor_version(target)
+        subjects.append(
+            f"the keys and generated documents of a configuration for Talos {version}; this release knows them up to "
+            f"{format_minor_version(TESTED_TALOS)}, so validate it with talosctl {version}"
+        )
+
+    for subject in subjects:
+        yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, subject)

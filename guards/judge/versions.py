@@ -105,14 +105,6 @@ def _is_parsable(version: str) -> bool:
     return len(version) <= _MAX_VERSION_CHARS and parse_minor_version(version) is not None
 
 
-def version_waiver_name(successor: Successor) -> str:
-    """Return the NAME with which a waiver `RULE/NAME` selects the pool's version rules.
-
-    It differs from the pool's name, because a waiver with that name covers the pool's whole configuration.
-    """
-    return f"{successor.pool.name}/version"
-
-
 def version_format(successor: Successor) -> Iterator[RuleFinding]:
     """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
@@ -130,13 +122,8 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
         yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
     else:
         text += ", so a new machine gets no Kubernetes; correct it in git"
-        yield RuleFinding(
-            RuleLevel.ERROR,
-            successor.pool,
-            successor.version,
-            text,
-            explicit_waiver_name=version_waiver_name(successor),
-        )
+        waiver_name = version_waiver_name(successor)
+        yield RuleFinding(RuleLevel.ERROR, successor.pool, successor.version, text, explicit_waiver_name=waiver_name)
 
 
 def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
@@ -174,6 +161,14 @@ def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
             yield RuleFinding(RuleLevel.WARNING, required.config_object, required.yaml_node, text)
+
+
+def version_waiver_name(successor: Successor) -> str:
+    """Return the NAME with which a waiver `RULE/NAME` selects the pool's version rules.
+
+    It differs from the pool's name, because a waiver with that name covers the pool's whole configuration.
+    """
+    return f"{successor.pool.name}/version"
 
 
 def parse_version_numbers(version: str) -> tuple[int, ...]:

@@ -157,32 +157,6 @@ class Cluster:
         return tuple(map(_to_public_machine, snapshot.machines))
 
 
-def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
-    """Return a live cluster's run parameters: those of the installed WorkflowTemplate, or else inferred defaults."""
-    namespace, _, name = cluster.rpartition("/")
-    read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
-
-    template = _get_installed_template(api, workflow_namespace)
-    namespace = namespace or _find_cluster_namespace(name, template)
-    if template:
-        return _read_template_parameters(api, template, namespace, name)
-
-    run_parameters = _infer_parameters(api, namespace, name)
-    _require_not_installed(api, workflow_namespace, run_parameters)
-    return run_parameters
-
-
-def _read_recorded_settings(recording: Recording, cluster: str | None) -> dict[str, str]:
-    """Return a recorded cluster's run parameters: those of its WorkflowTemplate, or else inferred defaults."""
-    namespace, name = sources.find_cluster(recording, cluster)
-    sources.require_complete_recording(recording, namespace, name)
-    run_parameters = _infer_parameters(recording, namespace, name)
-    for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
-        if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-            run_parameters = _read_template_parameters(recording, template, namespace, name)
-    return run_parameters
-
-
 def _to_public_machine(machine: model.Machine) -> Machine:
     return Machine(
         name=machine.name,
@@ -217,12 +191,38 @@ def as_guard_errors() -> Iterator[None]:
         raise GuardError(str(error), error.exit) from error
 
 
-def _get_installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:
-    """Return the orchestrator's WorkflowTemplate, or None if it or Argo Workflows is not installed."""
-    try:
-        return api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
-    except (NotFound, NotServed):
-        return None
+def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
+    """Return a live cluster's run parameters: those of the installed WorkflowTemplate, or else inferred defaults."""
+    namespace, _, name = cluster.rpartition("/")
+    read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
+
+    template = None
+    with suppress(NotFound, NotServed):  # the orchestrator or Argo Workflows is not installed
+        template = api.get(WORKFLOW_TEMPLATE_KIND, workflow_namespace, WORKFLOW_TEMPLATE)
+    namespace = namespace or _find_cluster_namespace(name, template)
+    if template:
+        return _read_template_parameters(api, template, namespace, name)
+
+    run_parameters = _infer_parameters(api, namespace, name)
+    if run_parameters["enforce"] == "true" or _exists(api, LEASE, namespace, lease_name(name)):
+        # Runs supervise the cluster from another namespace, whose settings would be ignored.
+        raise GuardError(
+            f"Cluster {namespace}/{name} has a RolloutPermit or a Lease, but its settings are unknown: there is no "
+            f"WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {workflow_namespace}. Next: pass workflow_namespace",
+            Exit.CONTRACT,
+        )
+    return run_parameters
+
+
+def _read_recorded_settings(recording: Recording, cluster: str | None) -> dict[str, str]:
+    """Return a recorded cluster's run parameters: those of its WorkflowTemplate, or else inferred defaults."""
+    namespace, name = sources.find_cluster(recording, cluster)
+    sources.require_complete_recording(recording, namespace, name)
+    run_parameters = _infer_parameters(recording, namespace, name)
+    for template in recording.objects_of_kind(WORKFLOW_TEMPLATE_KIND):
+        if get_str(template, "metadata", "name") == WORKFLOW_TEMPLATE:
+            run_parameters = _read_template_parameters(recording, template, namespace, name)
+    return run_parameters
 
 
 def _find_cluster_namespace(name: str, template: Object | None) -> str:
@@ -266,18 +266,6 @@ def _infer_parameters(api: ManagementCluster, namespace: str, name: str) -> dict
     values["enforce"] = "true" if has_permit else "false"
     values["controlPlaneProvider"] = _detect_provider(api, namespace, name)
     return values
-
-
-def _require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:
-    """Raise GuardError if runs supervise the cluster from another namespace, whose settings would be ignored."""
-    namespace = values["clusterNamespace"]
-    name = values["clusterName"]
-    if values["enforce"] == "true" or _exists(api, LEASE, namespace, lease_name(name)):
-        raise GuardError(
-            f"Cluster {namespace}/{name} has a RolloutPermit or a Lease, but its settings are unknown: there is no "
-            f"WorkflowTemplate {WORKFLOW_TEMPLATE} in namespace {workflow_namespace}. Next: pass workflow_namespace",
-            Exit.CONTRACT,
-        )
 
 
 def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:

@@ -128,6 +128,33 @@ class _Reader:
         return poll
 
 
+@contextmanager
+def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
+    """Connect to the cluster, and yield a reader whose settings are overridden by `run_parameters`."""
+    if not isinstance(cluster, Cluster):
+        raise GuardError(f"cluster is {short_repr(cluster)}, expected the result of Cluster.connect or from_objects")
+    overrides = _format_overrides(cluster, run_parameters)
+
+    with as_guard_errors(), cluster._open() as (api, clock):
+        parameters = read_parameters(cluster._run_parameters | overrides)
+        # The other probes need access that only a run has. The result lists them as not checked.
+        prober = None
+        if Probe.REFERENCES in _enabled_probes(parameters):
+            prober = Prober(api, parameters, [Probe.REFERENCES])
+        yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
+
+
+def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) -> dict[str, str]:
+    """Return the caller's parameters as strings. Raise GuardError if they are invalid or name a cluster."""
+    try:
+        overrides = format_parameters(run_parameters)
+    except ValueError as error:
+        raise GuardError(str(error)) from error
+    if "clusterName" in overrides or "clusterNamespace" in overrides:
+        raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
+    return overrides
+
+
 def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
     """Poll until the cluster is settled or `limit` has passed. An outage is raised only if it affects the last poll."""
     started_at = reader.clock.now()
@@ -168,38 +195,6 @@ def _parse_timeout(timeout: object) -> timedelta:
     if isinstance(timeout, timedelta) and timeout >= timedelta(0):
         return timeout
     raise GuardError(f'timeout is {short_repr(timeout)}, expected a duration such as "45m", seconds or a timedelta')
-
-
-@contextmanager
-def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
-    """Connect to the cluster, and yield a reader whose settings are overridden by `run_parameters`."""
-    if not isinstance(cluster, Cluster):
-        raise GuardError(f"cluster is {short_repr(cluster)}, expected the result of Cluster.connect or from_objects")
-    overrides = _format_overrides(cluster, run_parameters)
-
-    with as_guard_errors(), cluster._open() as (api, clock):
-        parameters = read_parameters(cluster._run_parameters | overrides)
-        # The other probes need access that only a run has. The result lists them as not checked.
-        prober = None
-        if Probe.REFERENCES in _enabled_probes(parameters):
-            prober = Prober(api, parameters, [Probe.REFERENCES])
-        yield _Reader(
-            observer=Observer(api, clock, parameters),
-            lease=LeaseLock(api, clock, parameters),
-            prober=prober,
-            clock=clock,
-        )
-
-
-def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) -> dict[str, str]:
-    """Return the caller's parameters as strings. Raise GuardError if they are invalid or name a cluster."""
-    try:
-        overrides = format_parameters(run_parameters)
-    except ValueError as error:
-        raise GuardError(str(error)) from error
-    if "clusterName" in overrides or "clusterNamespace" in overrides:
-        raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
-    return overrides
 
 
 def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:

@@ -23,10 +23,8 @@ from guards.output.timeline import HeadTailBuffer
 from guards.shared.messages.text import all_commands_or_none, printable, truncate_bytes
 
 EVENTS_OUTPUT = "events"
-MAX_EVENTS_BYTES = 72 * 1024
-"""The size limit in bytes for the output of a step's last pod. The closing `end` event does not count toward it."""
-MAX_RETRIED_EVENTS_BYTES = 12 * 1024
-"""The size limit in bytes for a pod that Argo will retry. The Workflow may keep the outputs of up to 50 such pods."""
+MAX_EVENTS_BYTES = 72 * 1024  # for a step's last pod; the closing `end` event does not count toward it
+MAX_RETRIED_EVENTS_BYTES = 12 * 1024  # for a pod that Argo will retry; the Workflow may keep up to 50 of those
 
 SHARES_BY_EVENT_TYPE = {
     MachineChanged.type: 7,
@@ -39,18 +37,15 @@ SHARES_BY_EVENT_TYPE = {
 
 Each type has its own space, so that a flood of one type cannot displace the others.
 """
-TEXT_LIMITS = {MachineWaiting.type: 200, FindingReported.type: 800, Ended.type: 8_192}
-"""The length to which each string in an event is cut, by event type."""
+TEXT_LIMITS = {MachineWaiting.type: 200, FindingReported.type: 800, Ended.type: 8_192}  # for each string
 _DEFAULT_TEXT_LIMIT = 253  # the longest name of a Kubernetes object
 
+# The limits of an `end` event.
 MAX_COMMANDS_BYTES = 32 * 1024
-"""The size limit for the commands in an `end` event."""
 MAX_CAUSES_BYTES = 12 * 1024
-"""The size limit for the findings in the `end` event of a step's last pod."""
-MAX_RETRIED_CAUSES_BYTES = 1024
-"""The size limit for the findings in the `end` event of a pod that Argo will retry."""
-_RESERVED_BYTES = 512
-"""The bytes reserved for the JSON brackets and the `start` and `dropped` events."""
+MAX_RETRIED_CAUSES_BYTES = 1024  # for a pod that Argo will retry
+
+_RESERVED_BYTES = 512  # for the JSON brackets and the `start` and `dropped` events
 _SEPARATOR = ",\n"
 
 
@@ -73,8 +68,7 @@ class EventLog:
             event_type: HeadTailBuffer[_Entry](half_share_bytes * share)
             for event_type, share in SHARES_BY_EVENT_TYPE.items()
         }
-        self._single_events: dict[str, _Entry] = {}
-        """The latest event of each type that has no share, such as `start` and `end`."""
+        self._single_events: dict[str, _Entry] = {}  # the latest of each type that has no share, such as `start`
         self._count = 0
 
     def add(self, event: Event) -> None:

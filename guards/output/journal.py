@@ -38,10 +38,8 @@ from guards.shared.messages.text import printable
 
 TERMINATION_LOG = Path("/dev/termination-log")
 OUTPUTS_FOLDER = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
-MAX_TERMINATION_BYTES = 4_096
-"""The size in bytes at which Kubernetes truncates a termination message."""
+MAX_TERMINATION_BYTES = 4_096  # Kubernetes truncates a longer termination message
 MAX_SUMMARY_BYTES = 8_192
-
 LINE_LIMIT = 2_000
 
 
@@ -76,8 +74,7 @@ class Journal:
         self._termination_log = termination_log
         self._progress_file = progress_file
 
-        self._previous_lines: tuple[str | Finding, ...] = ()
-        """The lines of the previous poll, which `log_new_lines` does not repeat."""
+        self._previous_lines: tuple[str | Finding, ...] = ()  # those of the previous poll, which are not repeated
         self._full_history = _History(Timeline(), event_log.EventLog())
         self._short_history = _History(
             Timeline(MAX_RETRIED_LOG_BYTES), event_log.EventLog(event_log.MAX_RETRIED_EVENTS_BYTES)
@@ -86,10 +83,8 @@ class Journal:
         self._replaced_count: int | None = None
         self._updated_count: int | None = None
         self._result: Result | None = None
-        self._is_wait_step = False
-        """Whether this is the `wait` step, which Argo may run many times."""
+        self._is_wait_step = False  # which Argo may run many times
         self._approval_to_cancel = ""
-        """The ID of the approval request that the `wait` step cancels. Empty if there is none."""
         self._lock = threading.Lock()
 
     @classmethod
@@ -116,10 +111,7 @@ class Journal:
             print(*lines, sep="\n", file=self._out, flush=True)
 
     def record_events(self, events: Iterable[Event], replaced: int, updated: int = 0) -> None:
-        """Add one poll's events to the `events` output, and save the counts of replaced and updated machines.
-
-        The final `end` event reports those counts.
-        """
+        """Add one poll's events to the `events` output, and save the counts of machines for the `end` event."""
         with self._lock:
             self._replaced_count = replaced
             self._updated_count = updated or None  # None leaves the count out of the `end` event
@@ -127,10 +119,7 @@ class Journal:
                 self._store_event(event)
 
     def write_progress(self, done: int, total: int) -> None:
-        """Write the progress as `done/total` for the Argo UI.
-
-        Write nothing if `total` is 0, which Argo does not accept.
-        """
+        """Write the progress as `done/total` for the Argo UI, unless `total` is 0, which Argo does not accept."""
         if self._progress_file is not None and total:
             _write_ignoring_errors(self._progress_file, f"{done}/{total}\n")
 
@@ -139,7 +128,6 @@ class Journal:
         self.write_outputs({name: str(value) for name, value in counters.items()})
 
     def write_outputs(self, values: Mapping[str, str]) -> None:
-        """Write output parameters."""
         if self._outputs is not None:
             with suppress(OSError):
                 self._outputs.mkdir(parents=True, exist_ok=True)
@@ -167,10 +155,7 @@ class Journal:
         return self._approval_to_cancel
 
     def finish(self, now: datetime, result: Result) -> Result:
-        """Write the step's final result to the log and all outputs, and return it.
-
-        If one was already written, return that.
-        """
+        """Write the step's final result to the log and all outputs, and return it, or the one written earlier."""
         with self._lock:
             if self._result is not None:
                 return self._result

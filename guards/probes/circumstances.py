@@ -17,8 +17,7 @@ from guards.shared.storage import Disks
 from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
 
 _MODE_FIELD = "automatedCleaningMode"
-_DEFAULT_MODE = "metadata"
-"""The mode of a BareMetalHost that sets none. It erases the partition tables."""
+_DEFAULT_MODE = "metadata"  # of a BareMetalHost that sets none; it erases the partition tables
 
 
 def read_removal_circumstances(
@@ -86,8 +85,6 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
 
     for host in hosts.values():
         consumer = get_dict(host, "spec", "consumerRef")
-        consumer_kind = get_str(consumer, "kind")
-        consumer_name = get_str(consumer, "name")
-        if consumer_kind == "Metal3Machine" and consumer_name == name:
+        if get_str(consumer, "kind") == "Metal3Machine" and get_str(consumer, "name") == name:
             modes.add(get_str(host, "spec", _MODE_FIELD) or _DEFAULT_MODE)
     return modes

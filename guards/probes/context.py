@@ -32,12 +32,8 @@ class ProbeTools:
     secrets: Callable[[str, str], bytes | None] = lambda _name, _key: None
     """Returns the value for a Secret name and key in the run's namespace, or None if either is missing."""
     talosctl: Callable[[], Path | None] = lambda: None
-    """A function that returns the path of talosctl, or None if it is missing.
-
-    It may raise `TalosctlUnavailable` with a reason.
-    """
-    hosts: TalosHosts | None = None
-    """The Talos API of the hosts, for `hosts.rebootFreed`. Only a pod has it."""
+    """Returns the path of talosctl, or None if it is missing. It may raise `TalosctlUnavailable` with a reason."""
+    hosts: TalosHosts | None = None  # the Talos API of the hosts, for `hosts.rebootFreed`; only a pod has it
 
 
 @dataclass
@@ -53,8 +49,7 @@ class ProbeContext:
     tools: ProbeTools = field(default_factory=ProbeTools)
     process_cache: dict[Any, Any] = field(default_factory=dict)
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
-    evaluates_all_pools: bool = False
-    """Whether to evaluate as if every machine were to be replaced."""
+    evaluates_all_pools: bool = False  # as if every machine were to be replaced
     talos_installations: dict[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
     _evaluation_cache: dict[Hashable, Any] = field(default_factory=dict)
@@ -154,7 +149,4 @@ def _with_name(resource: Object) -> tuple[str, Object]:
 
 
 ProbeFunction = Callable[[ProbeContext, Pool], Iterable[PreconditionOutcome]]
-"""The type of a function that checks preconditions for one pool and yields those that are not met.
-
-If the function raises an API error, its result for that pool counts as unknown.
-"""
+"""Yields the preconditions that one pool does not meet. After an API error, the result for that pool is unknown."""

@@ -96,12 +96,7 @@ def _report_unreadable_objects(
         for object_name, message in report.unreadable_objects:
             reconnect = safe_remedy("to have it checked, connect the cluster again", connect_command_hint(context))
             yield PreconditionOutcome(
-                rule="storage-setup",
-                status=Status.SKIPPED,
-                pool_reference=pool.reference,
-                object_name=object_name,
-                message=message,
-                remedies=(reconnect,),
+                "storage-setup", Status.SKIPPED, pool.reference, object_name, message, remedies=(reconnect,)
             )
 
 
@@ -118,11 +113,5 @@ def _setup_warnings(
 
 def _warning(pool: Pool, object_name: str, message: str, remedies: tuple[Remedy, ...] = ()) -> PreconditionOutcome:
     return PreconditionOutcome(
-        rule="storage-setup",
-        status=Status.SKIPPED,
-        pool_reference=pool.reference,
-        object_name=object_name,
-        message=message,
-        is_warning=True,
-        remedies=remedies,
+        "storage-setup", Status.SKIPPED, pool.reference, object_name, message, is_warning=True, remedies=remedies
     )

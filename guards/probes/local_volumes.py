@@ -3,9 +3,6 @@
 Similar volumes, such as those of one StorageClass, form a `StorageQuestion`, which the user answers with one line of
 rollout.yaml. An open question either holds the whole pool or is only a warning (see `guards.storage.unguarded`). Any
 other volume on a machine's own disk holds just that machine.
-
-To *hold* a machine is to withhold the permit for its removal. `context.read_once` and `context.cached` share results
-between the pools of one evaluation, while `context.process_cache` lasts from one evaluation to the next.
 """
 
 from collections.abc import Iterator

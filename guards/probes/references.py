@@ -27,8 +27,7 @@ _MAX_SUBJECT_CHARS = 400
 _MAX_MESSAGE_CHARS = 600
 
 _MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
-_ANY_KEY = ""
-"""Stands for the key of a Secret that only has to exist."""
+_ANY_KEY = ""  # stands for the key of a Secret that only has to exist
 
 
 class _Metal3Reference(NamedTuple):
@@ -37,6 +36,13 @@ class _Metal3Reference(NamedTuple):
     field: str
     name: str
     namespace: str
+
+
+class _SecretKey(NamedTuple):
+    """A Secret that a new machine needs, and the key that it must have."""
+
+    name: str
+    key: str
 
 
 def check_references(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
@@ -53,7 +59,8 @@ def check_references(context: ProbeContext, pool: Pool) -> Iterator[Precondition
             secrets += _secrets_in(spec)
         for field, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
-                yield _in_other_namespace(pool, template_ref, field, name)
+                message = f"{field} of {template_ref} is in another namespace"
+                yield PreconditionOutcome("missing-secret", Status.SKIPPED, pool.reference, name, message)
             elif field == "dataTemplate":
                 templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
@@ -61,20 +68,6 @@ def check_references(context: ProbeContext, pool: Pool) -> Iterator[Precondition
 
     for name, key in dict.fromkeys(secrets):
         yield from _check_secret(context, pool, name, key)
-
-
-def _in_other_namespace(pool: Pool, template_ref: Reference, field: str, name: str) -> PreconditionOutcome:
-    message = f"{field} of {template_ref} is in another namespace"
-    return PreconditionOutcome(
-        rule="missing-secret", status=Status.SKIPPED, pool_reference=pool.reference, object_name=name, message=message
-    )
-
-
-class _SecretKey(NamedTuple):
-    """A Secret that a new machine needs, and the key that it must have."""
-
-    name: str
-    key: str
 
 
 def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Reference], list[_SecretKey]]:
@@ -94,7 +87,6 @@ def _direct_references(context: ProbeContext, pool: Pool) -> tuple[list[Referenc
 
 
 def _metal3_references(template_ref: Reference, spec: Object) -> list[_Metal3Reference]:
-    """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
     if template_ref.kind != "Metal3MachineTemplate":
         return []
     fields = [field for field in _METAL3_REFERENCES if get_str(spec, field, "name")]
@@ -110,21 +102,16 @@ def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Referen
     except NotServed as error:
         message = f"the kind of {template_ref} is not served ({error})"
         fix = safe_remedy(f"install the provider of {template_ref.kind}, or correct the reference in git")
-        return PreconditionOutcome(
-            rule="missing-template",
-            status=Status.FAILED,
-            pool_reference=pool.reference,
-            object_name=template_ref.name,
-            message=message,
-            remedies=(fix,),
-        )
+        return _template_outcome(pool, template_ref, Status.FAILED, message, fix)
     except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
         raise
     except Forbidden:
         return _unreadable_template(context, pool, template_ref)
 
     if template is None or is_deleting(template):
-        return _missing_template(context, pool, template_ref, deleting=template is not None)
+        state = f"does not exist in namespace {context.namespace}" if template is None else "is being deleted"
+        message = printable(f"{template_ref} {state}, so no replacement can be created", _MAX_MESSAGE_CHARS)
+        return _template_outcome(pool, template_ref, Status.FAILED, message, _creation_remedy(template_ref))
     return get_dict(template, "spec", "template", "spec")
 
 
@@ -143,14 +130,7 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
 
     plural = pluralize_kind(template_ref.kind)
     message = f"{template_ref}: listing {plural} in namespace {context.namespace} is forbidden"
-    return PreconditionOutcome(
-        rule="missing-template",
-        status=status,
-        pool_reference=pool.reference,
-        object_name=template_ref.name,
-        message=message,
-        remedies=(safe_remedy(fix),),
-    )
+    return _template_outcome(pool, template_ref, status, message, safe_remedy(fix))
 
 
 def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -> bool:
@@ -160,23 +140,14 @@ def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -
     return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
 
 
-def _missing_template(
-    context: ProbeContext, pool: Pool, template_ref: Reference, *, deleting: bool
+def _template_outcome(
+    pool: Pool, template: Reference, status: Status, message: str, fix: Remedy
 ) -> PreconditionOutcome:
-    state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
-    message = f"{template_ref} {state}, so no replacement can be created"
-    return PreconditionOutcome(
-        rule="missing-template",
-        status=Status.FAILED,
-        pool_reference=pool.reference,
-        object_name=template_ref.name,
-        message=printable(message, _MAX_MESSAGE_CHARS),
-        remedies=_creation_remedies(template_ref),
-    )
+    return PreconditionOutcome("missing-template", status, pool.reference, template.name, message, remedies=(fix,))
 
 
-def _creation_remedies(missing: Reference | str) -> tuple[Remedy, ...]:
-    return (safe_remedy(f"create {printable(str(missing), _MAX_SUBJECT_CHARS)}, or correct the reference in git"),)
+def _creation_remedy(missing: Reference | str) -> Remedy:
+    return safe_remedy(f"create {printable(str(missing), _MAX_SUBJECT_CHARS)}, or correct the reference in git")
 
 
 def _secrets_in(config: Object) -> list[_SecretKey]:
@@ -197,14 +168,7 @@ def _check_secret(context: ProbeContext, pool: Pool, name: str, key: str) -> Ite
         return
 
     if keys is None:
-        message = f"{subject} may not be read"
-        yield PreconditionOutcome(
-            rule="missing-secret",
-            status=Status.SKIPPED,
-            pool_reference=pool.reference,
-            object_name=name,
-            message=message,
-        )
+        yield PreconditionOutcome("missing-secret", Status.SKIPPED, pool.reference, name, f"{subject} may not be read")
     elif key != _ANY_KEY and key not in keys:
         yield _unusable_secret(pool, name, subject, f"has no key {printable(key, _MAX_NAME_CHARS)}")
 
@@ -220,11 +184,6 @@ def _read_secret_keys(context: ProbeContext, name: str) -> frozenset[str] | None
 
 
 def _unusable_secret(pool: Pool, name: str, subject: str, problem: str) -> PreconditionOutcome:
-    return PreconditionOutcome(
-        rule="missing-secret",
-        status=Status.FAILED,
-        pool_reference=pool.reference,
-        object_name=name,
-        message=f"{subject} {problem}, so a replacement cannot start",
-        remedies=_creation_remedies(subject),
-    )
+    message = f"{subject} {problem}, so a replacement cannot start"
+    remedy = _creation_remedy(subject)
+    return PreconditionOutcome("missing-secret", Status.FAILED, pool.reference, name, message, remedies=(remedy,))

@@ -1,4 +1,4 @@
-"""Makes mypy verify the probes, which `evaluation` loads by name. No step imports this module."""
+"""Makes mypy verify the probes, which `prober` loads by name. No step imports this module."""
 
 from guards.probes import disruption_budgets, images, last_copies, local_volumes, references, successors, talos_config
 from guards.probes.bare_metal import hosts

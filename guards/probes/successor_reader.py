@@ -7,7 +7,7 @@ Objects outside the Cluster's namespace matter too. A Sidero Server can add patc
 that boots first, and the release of a provider determines what it generates. What the caller may not read is left out.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import NamedTuple
@@ -38,11 +38,8 @@ from guards.shared.located import YamlNode, to_node
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.values import Reference
 
-_TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
-
 _DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 _KUBEADM_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=control-plane-kubeadm"
-
 _TALOS_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=bootstrap-talos"
 
 
@@ -141,7 +138,7 @@ def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigO
     template = None
     with _ignore_inaccessible():
         template = context.find_template(reference)
-    return _to_config_object(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
+    return _to_config_object(reference.kind, reference.name, template, "spec", "template", "spec")
 
 
 def _read_network(context: ProbeContext) -> YamlNode:
@@ -171,15 +168,38 @@ def _read_kubeadm_provider(context: ProbeContext, pool: Pool, bootstrap_kind: st
 def _read_kubeadm_release(context: ProbeContext) -> str:
     """Return the tag of the provider's image; empty if it is unknown.
 
-    An access review comes first, to keep denied requests out of the audit log.
+    A run may not list the Deployments of all namespaces, but a user of `plan` may be allowed to. An access review comes
+    first, to keep denied requests out of the audit log.
     """
     if not context.cluster.allowed("list", _DEPLOYMENT.group, _DEPLOYMENT.plural, ""):
         return ""
 
+    deployments = context.cluster.list(_DEPLOYMENT, CLUSTER_WIDE, _KUBEADM_PROVIDER_SELECTOR, dict)
+    return release_from_images(_container_images(deployments))
+
+
+def _read_provider_releases(context: ProbeContext) -> frozenset[str]:
+    """Return the release of the Talos bootstrap provider, by the tag of its image."""
+    deployments = []
+    with _ignore_inaccessible():
+        deployments = _read_provider_deployments(context)
+    return find_provider_releases(_container_images(deployments))
+
+
+def _read_provider_deployments(context: ProbeContext) -> list[Object]:
+    """Return the bootstrap provider's Deployment from one of its usual namespaces, or else search all namespaces."""
+    for namespace in TALOS_PROVIDER_NAMESPACES:
+        with suppress(NotFound):
+            return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
+    # A run may not search all namespaces, but a user of `plan` may be allowed to.
+    return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
+
+
+def _container_images(deployments: Iterable[Object]) -> list[str]:
     containers = []
-    for deployment in context.cluster.list(_DEPLOYMENT, CLUSTER_WIDE, _KUBEADM_PROVIDER_SELECTOR, dict):
+    for deployment in deployments:
         containers += get_list(deployment, "spec", "template", "spec", "containers")
-    return release_from_images(get_str(container, "image") for container in containers)
+    return [get_str(container, "image") for container in containers]
 
 
 class SideroInputs(NamedTuple):
@@ -212,9 +232,10 @@ def _read_sidero_inputs(
 
 
 def _read_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> tuple[ConfigObject, ...] | None:
-    """Return the Sidero Servers that an infrastructure template selects, or None if they are not read."""
+    """Return the Servers that the pool's next machine may get, or None if they are not read."""
     if template.spec.text("serverClassRef", "name") or template.spec.at("serverRef"):
-        return _read_candidate_servers(context, pool, template)
+        with _ignore_inaccessible():
+            return tuple(_candidate_servers(context, pool, template))
     return None
 
 
@@ -224,8 +245,7 @@ def _read_server_class(context: ProbeContext, template: ConfigObject) -> ConfigO
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
     if class_name and not is_pinned:
         with _ignore_inaccessible():
-            class_kind = context.cluster.discovered(SIDERO_GROUP, "ServerClass")
-            classes = context.list_by_name(class_kind, CLUSTER_WIDE)
+            classes = _list_sidero_objects(context, "ServerClass")
             return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
     return None
 
@@ -242,18 +262,6 @@ def _may_read_classes(context: ProbeContext, capabilities: Capabilities) -> bool
 
 def _has_probe(context: ProbeContext, probe: Probe) -> bool:
     return probe in parse_probes(context.parameters.preconditions)
-
-
-def _read_candidate_servers(
-    context: ProbeContext, pool: Pool, template: ConfigObject
-) -> tuple[ConfigObject, ...] | None:
-    """Return the Servers that the pool's next machine may get: the pool's own first, then the free ones."""
-    try:
-        return tuple(_candidate_servers(context, pool, template))
-    except Unauthenticated:
-        raise
-    except (Forbidden, NotServed):
-        return None
 
 
 def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> Iterator[ConfigObject]:
@@ -310,42 +318,15 @@ def _servers_by_machine(context: ProbeContext) -> dict[str, str]:
 
 def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     """Return the Environments without their kernel arguments, which can hold a token."""
-    try:
+    by_name: Mapping[str, Object] = {}
+    with _ignore_inaccessible():
         by_name = _list_sidero_objects(context, "Environment")
-    except Unauthenticated:
-        raise
-    except (Forbidden, NotServed):
-        return {}
 
     environments = {}
     for name, environment in by_name.items():
         spec = {"initrd": {"url": get_str(environment, "spec", "initrd", "url")}}
         environments[name] = ConfigObject("Environment", name, to_node(spec, NO_LOCATION))
     return environments
-
-
-def _read_provider_releases(context: ProbeContext) -> frozenset[str]:
-    """Return the release of the bootstrap provider, by the tag of its image."""
-    try:
-        deployments = _read_provider_deployments(context)
-    except Unauthenticated:
-        raise
-    except (Forbidden, NotServed):
-        return frozenset()
-
-    containers = []
-    for deployment in deployments:
-        containers += get_list(deployment, "spec", "template", "spec", "containers")
-    return find_provider_releases(get_str(container, "image") for container in containers)
-
-
-def _read_provider_deployments(context: ProbeContext) -> list[Object]:
-    """Return the bootstrap provider's Deployment from one of its usual namespaces, or else search all namespaces."""
-    for namespace in TALOS_PROVIDER_NAMESPACES:
-        with suppress(NotFound):
-            return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
-    # A run may not search all namespaces, but a user of `plan` may be allowed to.
-    return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
 
 
 @contextmanager

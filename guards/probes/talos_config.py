@@ -38,12 +38,7 @@ def check_talos_config(context: ProbeContext, pool: Pool) -> Iterator[Preconditi
             text = f"{template_ref.kind} {template_ref.name}: it does not exist"
             fix = safe_remedy(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
             yield PreconditionOutcome(
-                rule="talos-config",
-                status=Status.UNKNOWN,
-                pool_reference=pool.reference,
-                object_name=template_ref.name,
-                message=text,
-                remedies=(fix,),
+                "talos-config", Status.UNKNOWN, pool.reference, template_ref.name, text, remedies=(fix,)
             )
 
         yield from evaluate_rules(pool, with_members(context, pool, successor), CONFIGURATION_RULES)

@@ -26,8 +26,7 @@ class Announcer:
     """Reports the polls of one step, and remembers what it has already reported."""
 
     poller: Poller
-    _previous_machines: dict[str, MachineObservation] | None = None
-    """The machines at the previous poll. None before the first."""
+    _previous_machines: dict[str, MachineObservation] | None = None  # None before the first poll
     _announced_ids: set[str] = field(default_factory=set)
 
     def log_machine_changes(self, poll: Poll) -> None:

@@ -39,8 +39,7 @@ from guards.shared.argo.step_names import HOOKS_ENDED_STEP
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 
-POLL_SECONDS = 5.0
-"""Seconds between polls; a watch event ends the pause early."""
+POLL_SECONDS = 5.0  # a watch event ends the pause early
 _MAX_REASON_LENGTH = 2_000
 
 REPORT_TEMPLATE = "report"
@@ -66,31 +65,6 @@ class UnfinishedResult(Result):
 
 
 @dataclass
-class _WaitReporter:
-    """Remembers the waits that it has reported, so that each is reported once."""
-
-    _last_suspension: suspensions.Suspension | None = None
-    _was_suspended_by_user: bool = False
-    _queued_since: datetime | None = None
-
-    def report_new(self, name: str, workflow: Object, notify: Callable[[str], object]) -> None:
-        """Call `notify` if the run has been suspended or queued since the last poll."""
-        suspension = suspensions.find_active_suspension(workflow)
-        if suspension and suspension != self._last_suspension:
-            self._last_suspension = suspension
-            notify(f"{name} is suspended: {printable(suspension.reason, _MAX_REASON_LENGTH)}")
-
-        if is_suspended(workflow) and not self._was_suspended_by_user:
-            notify(f"{name} is suspended in Argo. Next: capi-rollout explain")
-        self._was_suspended_by_user = is_suspended(workflow)
-
-        queued_since = in_queue_since(workflow)
-        if queued_since and queued_since != self._queued_since:
-            self._queued_since = queued_since
-            notify(f"{name} {QueuePeriod(queued_since, None)}")
-
-
-@dataclass
 class WorkflowFollower:
     """Polls one Workflow, identified by name and UID."""
 
@@ -99,11 +73,11 @@ class WorkflowFollower:
     namespace: str
     name: str
     uid: str
-    on_wait: Callable[[str], object] | None = None
-    """A callback that receives a message when the run is suspended or queued."""
-    workflow: Object = field(default_factory=dict, init=False)
-    """The Workflow as last read."""
-    _waits: _WaitReporter = field(default_factory=_WaitReporter)
+    on_wait: Callable[[str], object] | None = None  # receives a message when the run is suspended or queued
+    workflow: Object = field(default_factory=dict, init=False)  # as last read
+    _last_suspension: suspensions.Suspension | None = None
+    _was_suspended_by_user: bool = False
+    _queued_since: datetime | None = None
     _unreachable_since: datetime | None = None
 
     def wait_for_result(self, timeout: timedelta | None) -> Result:
@@ -143,8 +117,24 @@ class WorkflowFollower:
             return unknown_outcome(f"Workflow {self.namespace}/{self.name} is another one of the same name")
         self.workflow = workflow
         if self.on_wait:
-            self._waits.report_new(self.name, workflow, self.on_wait)
+            self._report_new_waits(workflow, self.on_wait)
         return read_run_result(workflow)
+
+    def _report_new_waits(self, workflow: Object, notify: Callable[[str], object]) -> None:
+        """Call `notify` if the run has been suspended or queued since the last poll."""
+        suspension = suspensions.find_active_suspension(workflow)
+        if suspension and suspension != self._last_suspension:
+            self._last_suspension = suspension
+            notify(f"{self.name} is suspended: {printable(suspension.reason, _MAX_REASON_LENGTH)}")
+
+        if is_suspended(workflow) and not self._was_suspended_by_user:
+            notify(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
+        self._was_suspended_by_user = is_suspended(workflow)
+
+        queued_since = in_queue_since(workflow)
+        if queued_since and queued_since != self._queued_since:
+            self._queued_since = queued_since
+            notify(f"{self.name} {QueuePeriod(queued_since, None)}")
 
     def _note_outage(self, error: Unreachable) -> Result | None:
         """Return None to keep retrying, or a result once the API has been unreachable for too long."""
@@ -206,7 +196,6 @@ def _was_stopped_late(workflow: Object) -> bool:
 
 
 def unknown_outcome(reason: str) -> Result:
-    """Return the result of a run whose outcome cannot be determined."""
     return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
 
 

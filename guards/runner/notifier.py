@@ -38,13 +38,10 @@ from guards.runner.receivers import HttpRequest, build_ping_request, build_reque
 from guards.runner.session import LeaseSession
 
 SEND_TIMEOUT_SECONDS = 5.0
-"""The timeout in seconds for sending one message."""
 RESEND_INTERVAL = timedelta(minutes=1)
 """How long all sending pauses after a failed delivery. It is also the interval at which alerts are refreshed."""
-_DELIVERY_TIMEOUT = timedelta(minutes=1)
-"""The time for which a run's final message is retried."""
+_DELIVERY_TIMEOUT = timedelta(minutes=1)  # for how long a run's final message is retried
 _FINAL_RETRY_SECONDS = 10.0
-"""The seconds between two attempts to send a run's final message."""
 
 _MAX_RESPONSE_BYTES = 1024 * 1024
 
@@ -53,12 +50,9 @@ _MAX_RESPONSE_BYTES = 1024 * 1024
 class Receiver:
     """A notification receiver, whose URL is in a mounted Secret that may change or be missing."""
 
-    form: Notify
-    """The type of receiver, such as Slack, which determines the format of the request."""
-    secret: str
-    """The Secret's `namespace/name`, for error messages."""
-    folder: Path
-    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
+    form: Notify  # such as Slack; it determines the format of the request
+    secret: str  # the Secret's `namespace/name`, for error messages
+    folder: Path  # has the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
@@ -71,14 +65,6 @@ class Receiver:
         return url.send("POST", partial(build_request, self.form, message=message))
 
 
-def _loses_messages(receiver: Receiver) -> bool:
-    """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
-
-    False for a custom receiver that has only a `send` method and no `form` attribute.
-    """
-    return getattr(receiver, "form", None) is Notify.ALERTMANAGER
-
-
 class Notifier:
     """Sends one step's notifications, and records their delivery in the Lease."""
 
@@ -87,18 +73,12 @@ class Notifier:
         self._journal = journal
         self._receiver = receiver
         self._session = session
-        self._paused_until: datetime | None = None
-        """The end of the pause that follows a failed delivery."""
-        self._last_error: str | None = None
-        """The last delivery error, kept so that the same one is not logged every minute."""
-        self._sent_at: dict[str, datetime] = {}
-        """The time at which this pod last sent each message, by message ID."""
+        self._paused_until: datetime | None = None  # after a failed delivery
+        self._last_error: str | None = None  # kept so that the same one is not logged every minute
+        self._sent_at: dict[str, datetime] = {}  # when this pod last sent each message, by its ID
 
     def send_for_poll(self, poll: Poll, verdict: Verdict, priority_messages: Iterable[Message] = ()) -> Poll:
-        """Send the messages in `priority_messages`, and then the notifications that this poll gives rise to.
-
-        Return the poll with a run state that records which were delivered.
-        """
+        """Send `priority_messages` and then this poll's notifications. Return the poll with the deliveries noted."""
         remediations = self._session.lock.lease_state.remediations
         messages = current_notifications(poll, verdict, self._session.scope, remediations)
         return self.send_pending(poll, (*priority_messages, *messages))
@@ -112,11 +92,7 @@ class Notifier:
         return poll
 
     def flush_before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
-        """Send the pending notifications before the Workflow is suspended.
-
-        A failed delivery is retried for up to DELIVERY_TIMEOUT, because a suspended run has no pod that could send it
-        later.
-        """
+        """Send the pending notifications, with retries, because a suspended run has no pod to send them later."""
         deadline = self._clock.now() + _DELIVERY_TIMEOUT
         while True:
             self._paused_until = None
@@ -194,12 +170,10 @@ def send_final_notification(  # noqa: PLR0913 - `report` has each of these, or N
     lease_state: LeaseState | None,
     poll: Poll | None = None,
 ) -> str:
-    """Send the run's final notification, with its result. The `report` step calls this.
+    """Send the run's result from the `report` step. Return a warning for the status message if that fails, or "".
 
-    Nothing is sent if the run had nothing to do, or if `lease_state` shows that an earlier step delivered it.
-    `lease_state` is the state stored in the Lease, or None if it is unreadable.
-
-    If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
+    Nothing is sent if the run had nothing to do, or if an earlier step has delivered it. `lease_state` is None if the
+    Lease is unreadable.
     """
     run_state = _stored_run_state(lease_state, parameters)
     message = result_message(parameters, result, clock.now(), run_state, poll)
@@ -255,18 +229,22 @@ def _stored_run_state(lease_state: LeaseState | None, parameters: Parameters) ->
     return lease_state.run_state
 
 
+def _loses_messages(receiver: Receiver) -> bool:
+    """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
+
+    False for a custom receiver that has only a `send` method and no `form` attribute.
+    """
+    return getattr(receiver, "form", None) is Notify.ALERTMANAGER
+
+
 @dataclass(frozen=True)
 class SecretUrl:
     """An HTTP endpoint whose URL is read from a mounted Secret for each request."""
 
-    service_name: str
-    """The endpoint's name in error messages, such as "slack"."""
-    secret_name: str
-    """The Secret's `namespace/name`, for error messages."""
+    service_name: str  # for error messages, such as "slack"
+    secret_name: str  # `namespace/name`, for error messages
     mount_path: Path
-    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
-    timeout_seconds: float
-    """The timeout for one request."""
+    timeout_seconds: float  # for one request
 
     def ping(self) -> str | None:
         return self.send("GET", lambda url, _: build_ping_request(url))

@@ -52,14 +52,11 @@ class Poller:
     It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
     """
     get_heartbeats: Callable[[], Heartbeats | None] = lambda: None
-    get_host_boot: Callable[[], Boot | None] = lambda: None
-    """Returns the boot ID and time of this pod's host, with which jumps of the clock are detected."""
+    get_host_boot: Callable[[], Boot | None] = lambda: None  # to detect jumps of the clock
     workload_source: WorkloadSource | None = None
-    _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)
-    """The kinds that a watch has reported as changed since the last poll."""
+    _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)  # reported by a watch since the last poll
     _unreachable_since: datetime | None = None
-    _outage_exit_codes: set[Exit] = field(default_factory=set)
-    """Exit codes of the errors seen during the current outage."""
+    _outage_exit_codes: set[Exit] = field(default_factory=set)  # of the errors during the current outage
 
     def poll(self, *, full_read: bool = False, extra_kinds: frozenset[Kind] = frozenset()) -> Snapshot:
         """Read the cluster and return a snapshot, retrying during API outages.
@@ -104,10 +101,7 @@ class Poller:
         return bool(self._changed_kinds)
 
     def _sleep(self, seconds: float) -> None:
-        """Sleep for `seconds` without waking early.
-
-        Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
-        """
+        """Sleep without waking early, and note which kinds change meanwhile, so that the next poll rereads them."""
         until = self.clock.now() + timedelta(seconds=seconds)
         while (time_left := until - self.clock.now()) >= MIN_SLEEP:
             self._changed_kinds |= self.clock.wait(time_left.total_seconds())

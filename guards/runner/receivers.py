@@ -30,15 +30,12 @@ from guards.shared.messages.remedies import Remedy, remedy_to_json
 from guards.shared.messages.text import truncate_bytes
 from guards.shared.urls import split_login
 
-NTFY_LIMIT = 4_095
-"""ntfy's message limit in bytes. A longer message arrives as a file, or is rejected if attachments are disabled."""
-NTFY_JSON_LIMIT = 8_191
-"""ntfy's limit for a JSON request body, in bytes. JSON escaping can expand one character to twelve bytes."""
-DISCORD_LIMIT = 4_096
-"""Discord's limit for an embed description, in characters."""
+NTFY_LIMIT = 4_095  # bytes; a longer message arrives as a file, or is rejected if attachments are disabled
+NTFY_JSON_LIMIT = 8_191  # bytes of a JSON request body; escaping can expand one character to twelve bytes
+DISCORD_LIMIT = 4_096  # characters of an embed description
+# How long an alert fires in Alertmanager. Nothing resolves an alert explicitly.
 URGENT_ALERT_LIFETIME = timedelta(days=1)
 ALERT_LIFETIME = timedelta(hours=1)
-"""How long an alert fires in Alertmanager. Nothing resolves an alert explicitly."""
 
 _NTFY_PRIORITY_LOW = 2
 _NTFY_PRIORITY_DEFAULT = 3
@@ -47,10 +44,8 @@ _DISCORD_TITLE_LIMIT = 256
 _RED = 0xD73A49
 _GREEN = 0x2DA44E
 _SHORTENING_STEP_BYTES = 64
-
 _DEFAULT_TEXT_LIMIT_BYTES = 1024 * 1024
 _ELLIPSIS_BYTES = 3  # `truncate_bytes` needs room for the "…" that it appends
-
 _BASE64_PADDING = "=="  # Python rejects missing padding, and ignores excess padding
 
 

@@ -58,8 +58,95 @@ from guards.talos.ports import (
     TalosMachines,
 )
 
-TALOS_QUERY_INTERVAL = timedelta(seconds=10)
-"""The minimum interval between Talos API queries while a machine is down, however often the cluster changes."""
+TALOS_QUERY_INTERVAL = timedelta(seconds=10)  # at least, while a machine is down, however often the cluster changes
+
+
+@dataclass
+class Remediator:
+    """Performs remediation for one step, with at most one action per poll. Not thread-safe."""
+
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    talos: TalosMachines
+    session: LeaseSession
+    relist: Callable[[], Snapshot]  # relists all kinds in a single attempt; raises KubeError
+    _evidence: "EvidenceReader" = field(init=False)
+    _executor: "RemediationExecutor" = field(init=False)
+    _blocking_findings: tuple[Finding, ...] = ()  # why the last poll took no action, for the message of a timeout
+
+    def __post_init__(self) -> None:
+        self._evidence = EvidenceReader(self.clock, self.talos, self.session.scope, self.relist)
+        self._executor = RemediationExecutor(self.cluster, self.clock, self.talos, self.session, self._evidence)
+
+    def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+        """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
+
+        The verdict reports the action or the reasons against it, and fails the run if no action is left.
+        """
+        if reason := credential_problem(self.talos, self.clock.now(), self.session.parameters):
+            return self._report_disabled(poll, verdict, reason)
+        if verdict.exit is Exit.TIMED_OUT and self._blocking_findings:
+            return poll, verdict.with_findings(*self._blocking_findings)
+        down_machines = find_down_machines(poll.snapshot, self.session.scope)
+        if verdict.exit is not None or not self._has_work(down_machines):
+            self._blocking_findings = ()
+            return poll, verdict
+        return self._decide_and_act(poll, verdict, down_machines)
+
+    def _decide_and_act(self, poll: Poll, verdict: Verdict, down_machines: tuple[Machine, ...]) -> tuple[Poll, Verdict]:
+        answers = self._evidence.recent_answers(poll)
+        run_state = record_unreachable_machines(poll.run_state, answers, down_machines, poll.now)
+        poll = replace(poll, run_state=run_state)
+        self._update_pending_action(poll, answers)
+        advice = decide_remediation(poll, self.session.lock.lease_state, self.session.scope, answers)
+        findings = advice.findings
+        if advice.order is not None:
+            poll, finding = self._executor.attempt(advice.order, poll)
+            findings = (finding,)
+
+        self._blocking_findings = findings
+        if advice.is_exhausted:
+            main_cause = replace(findings[0], subject=str(self.session.scope))
+            return poll, verdict.with_failure(Exit.REFUSED, main_cause, *findings[1:])
+        return poll, replace(verdict, findings=(*verdict.findings, *findings))
+
+    def _has_work(self, down_machines: Collection[Machine]) -> bool:
+        """Return whether a machine is down, or the effect of an earlier action is not confirmed yet."""
+        if down_machines:
+            return True
+        return find_unconfirmed_remediation(self.session.lock.lease_state) is not None
+
+    def _report_disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
+        """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
+
+        No machine is contacted. The note does not affect the step's exit code.
+        """
+        self._evidence.last_answers = None
+        self._blocking_findings = ()
+        no_answers = TalosAnswers(poll.now, {}, {})
+        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, no_answers, (), poll.now))
+        finding = Finding("credential", f"remediation is disabled: {why}")
+        if verdict.exit is not None:
+            return poll, verdict.with_findings(finding)
+        self._update_pending_action(poll, no_answers)
+        return poll, replace(verdict, findings=(*verdict.findings, finding))
+
+    def _update_pending_action(self, poll: Poll, answers: TalosAnswers) -> None:
+        """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
+
+        An earlier pod may have sent the action.
+        """
+        lease_state = self.session.lock.lease_state
+        record = find_unconfirmed_remediation(lease_state)
+        if record is None or not self.session.lock.is_held:
+            return
+        state = determine_action_state(record, poll, answers)
+        if state is record.state:
+            return
+        is_stored = self.session.store(with_remediation_state(lease_state, record, state))
+        if is_stored:
+            self.journal.log_line(poll.now, Finding("act", str(replace(record, state=state))))
 
 
 @dataclass
@@ -69,8 +156,7 @@ class EvidenceReader:
     clock: Clock
     talos: TalosMachines
     scope: Scope
-    relist: Callable[[], Snapshot]
-    """A function that relists all kinds in a single attempt. Raises KubeError."""
+    relist: Callable[[], Snapshot]  # relists all kinds in a single attempt; raises KubeError
     last_answers: TalosAnswers | None = None
 
     def recent_answers(self, poll: Poll) -> TalosAnswers:
@@ -87,6 +173,10 @@ class EvidenceReader:
             # Reading the cluster was slow. Query Talos again, or its answers would be too old to act on.
             self.last_answers = self.talos.ask(list_talos_targets(poll, self.scope))
         return snapshot, self.last_answers
+
+
+class ActionWithheld(Exception):
+    """Raised when a remediation action is withheld, before anything was done. The message is the reason."""
 
 
 @dataclass
@@ -181,9 +271,8 @@ class RemediationExecutor:
         return new_order, poll.snapshot
 
     def _require_authority(self, order: RemediationOrder, pool: Pool) -> None:
-        """Raise ActionWithheld if the planned reboot or delete is no longer allowed.
+        """Raise ActionWithheld unless this run still holds the Lease, and its Workflow is still running.
 
-        This run must still hold the Lease, and its Workflow must still be running.
         The action is also cancelled by any of these changes since the last poll: a paused Cluster or pool, a
         `capi-rollout/hold` annotation, or a change to the Machine.
         """
@@ -197,11 +286,7 @@ class RemediationExecutor:
             raise ActionWithheld(recent_change)
 
     def _record_intent(self, order: RemediationOrder, poll: Poll, pool: Pool) -> RemediationRecord:
-        """Record a planned reboot or delete in the Lease, and return the record.
-
-        A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise
-        ActionWithheld, so that the request is not sent.
-        """
+        """Record the action in the Lease, or raise ActionWithheld. It must never be sent before it is recorded."""
         record = RemediationRecord(
             action=order.step.action,
             machine_name=order.machine.name,
@@ -262,100 +347,6 @@ class RemediationExecutor:
         except (OutcomeUnknown, KubeError):  # also NotFound: the Machine is gone, and who deleted it is not known
             return ActionState.UNKNOWN
         return ActionState.SENT
-
-
-@dataclass
-class Remediator:
-    """Performs remediation for one step, with at most one action per poll. Not thread-safe."""
-
-    cluster: ManagementCluster
-    clock: Clock
-    journal: Journal
-    talos: TalosMachines
-    session: LeaseSession
-    relist: Callable[[], Snapshot]
-    """A function that relists all kinds in a single attempt. Raises KubeError."""
-    _evidence: EvidenceReader = field(init=False)
-    _executor: RemediationExecutor = field(init=False)
-    _blocking_findings: tuple[Finding, ...] = ()
-    """The findings that forbade an action at the last poll, for the status message of a run that times out."""
-
-    def __post_init__(self) -> None:
-        self._evidence = EvidenceReader(self.clock, self.talos, self.session.scope, self.relist)
-        self._executor = RemediationExecutor(self.cluster, self.clock, self.talos, self.session, self._evidence)
-
-    def after_poll(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
-        """Remediate a stuck machine if that is allowed, and return the updated poll and verdict.
-
-        The verdict reports the action or the reasons against it, and fails the run if no action is left.
-        """
-        if reason := credential_problem(self.talos, self.clock.now(), self.session.parameters):
-            return self._report_disabled(poll, verdict, reason)
-        if verdict.exit is Exit.TIMED_OUT and self._blocking_findings:
-            return poll, verdict.with_findings(*self._blocking_findings)
-        down_machines = find_down_machines(poll.snapshot, self.session.scope)
-        if verdict.exit is not None or not self._has_work(down_machines):
-            self._blocking_findings = ()
-            return poll, verdict
-        return self._decide_and_act(poll, verdict, down_machines)
-
-    def _decide_and_act(self, poll: Poll, verdict: Verdict, down_machines: tuple[Machine, ...]) -> tuple[Poll, Verdict]:
-        answers = self._evidence.recent_answers(poll)
-        run_state = record_unreachable_machines(poll.run_state, answers, down_machines, poll.now)
-        poll = replace(poll, run_state=run_state)
-        self._update_pending_action(poll, answers)
-        advice = decide_remediation(poll, self.session.lock.lease_state, self.session.scope, answers)
-        findings = advice.findings
-        if advice.order is not None:
-            poll, finding = self._executor.attempt(advice.order, poll)
-            findings = (finding,)
-
-        self._blocking_findings = findings
-        if advice.is_exhausted:
-            main_cause = replace(findings[0], subject=str(self.session.scope))
-            return poll, verdict.with_failure(Exit.REFUSED, main_cause, *findings[1:])
-        return poll, replace(verdict, findings=(*verdict.findings, *findings))
-
-    def _has_work(self, down_machines: Collection[Machine]) -> bool:
-        """Return whether a machine is down, or the effect of an earlier action is not confirmed yet."""
-        if down_machines:
-            return True
-        return find_unconfirmed_remediation(self.session.lock.lease_state) is not None
-
-    def _report_disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
-        """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
-
-        No machine is contacted. The note does not affect the step's exit code.
-        """
-        self._evidence.last_answers = None
-        self._blocking_findings = ()
-        no_answers = TalosAnswers(poll.now, {}, {})
-        poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, no_answers, (), poll.now))
-        finding = Finding("credential", f"remediation is disabled: {why}")
-        if verdict.exit is not None:
-            return poll, verdict.with_findings(finding)
-        self._update_pending_action(poll, no_answers)
-        return poll, replace(verdict, findings=(*verdict.findings, finding))
-
-    def _update_pending_action(self, poll: Poll, answers: TalosAnswers) -> None:
-        """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
-
-        An earlier pod may have sent the action.
-        """
-        lease_state = self.session.lock.lease_state
-        record = find_unconfirmed_remediation(lease_state)
-        if record is None or not self.session.lock.is_held:
-            return
-        state = determine_action_state(record, poll, answers)
-        if state is record.state:
-            return
-        is_stored = self.session.store(with_remediation_state(lease_state, record, state))
-        if is_stored:
-            self.journal.log_line(poll.now, Finding("act", str(replace(record, state=state))))
-
-
-class ActionWithheld(Exception):
-    """Raised when a remediation action is withheld, before anything was done. The message is the reason."""
 
 
 def _pool_of(machine: Machine, snapshot: Snapshot) -> Pool:

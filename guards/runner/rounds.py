@@ -55,15 +55,8 @@ from guards.subcommand_parameters import RoundParameters
 
 MIN_POLL_INTERVAL = timedelta(seconds=1)
 MAX_POLL_INTERVAL = timedelta(seconds=5)
-"""The minimum and maximum interval at which a round's pod polls the Lease.
-
-Within these limits, the interval is a tenth of the time that the pod has been waiting.
-"""
 MAX_LEASE_SILENCE = timedelta(seconds=45)
-"""How long the Lease may go without renewal before the supervising step is suspected to have died.
-
-A round's pod then checks whether that step is still running.
-"""
+"""How long the Lease may go without renewal before this pod checks whether the supervising step has died."""
 
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
@@ -73,7 +66,8 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
         if parameters.stage:
             result = _follow_round(observations, clock, journal, parameters)
         else:
-            last_number = latest_round_number(_read_workflow_nodes(cluster, parameters))
+            workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+            last_number = latest_round_number(nodes_by_id(workflow))
             result = _wait_for_next_round(observations, last_number, journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
@@ -82,14 +76,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 @dataclass(frozen=True, slots=True)
 class _RoundsObservation:
-    """The result of one poll by this pod.
-
-    It shows how far each machine's replacement has come, and whether the `control-plane` or `workers` step has ended.
-    """
+    """The result of one poll by this pod."""
 
     rounds: tuple[Round, ...]
-    final_step_phase: str
-    """The final Argo phase, such as Succeeded, of the step that supervises the rollout. Empty while that step runs."""
+    final_step_phase: str  # of the supervising step, such as Succeeded; empty while it runs
 
     @property
     def has_step_ended(self) -> bool:
@@ -213,7 +203,9 @@ def _observe_rounds(
             journal.log_new_lines(clock.now(), f"poll failed: {error}; retrying")
         else:
             yield observation
-        clock.wait(_poll_interval(clock.now() - began_at).total_seconds())
+        # A tenth of the time waited so far, so that a long wait causes fewer requests.
+        interval = max((clock.now() - began_at) / 10, MIN_POLL_INTERVAL)
+        clock.wait(min(interval, MAX_POLL_INTERVAL).total_seconds())
 
 
 @dataclass
@@ -255,12 +247,6 @@ class _Observer:
         return now - self.renewal_seen_at
 
 
-def _poll_interval(time_waited: timedelta) -> timedelta:
-    """Return a tenth of the time waited so far, so that a long wait causes fewer requests."""
-    interval = max(time_waited / 10, MIN_POLL_INTERVAL)
-    return min(interval, MAX_POLL_INTERVAL)
-
-
 def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
     with suppress(NotFound):
         return cluster.get(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
@@ -291,7 +277,3 @@ def _check_on_step(cluster: ManagementCluster, parameters: RoundParameters) -> s
     # If the step's pod was lost, make Argo notice that now, so that it retries the step soon.
     wake_argo(cluster, parameters.workflow_namespace, step)
     return "Failed" if has_failed_permanently(step) else ""
-
-
-def _read_workflow_nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
-    return nodes_by_id(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))

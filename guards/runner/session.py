@@ -51,10 +51,8 @@ from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
 from guards.shared.durations import format_duration
 
-OUTCOME_TIMEOUT = timedelta(minutes=2)
-"""The time for which storing the run's result is retried, because the next run depends on it."""
+OUTCOME_TIMEOUT = timedelta(minutes=2)  # for how long storing the run's result is retried; the next run depends on it
 OUTCOME_RETRY_SECONDS = 5.0
-"""The seconds between attempts to store the run's result."""
 
 GONE_POLLS = 3
 GONE_PERIOD = timedelta(seconds=30)
@@ -72,8 +70,7 @@ class LeaseSession:
     """
 
     renew_every = RENEW_INTERVAL
-    argo_deadline = timedelta(0)
-    """The time after which Argo fails the Workflow. Only the pod that begins a run reads it."""
+    argo_deadline = timedelta(0)  # after which Argo fails the Workflow; only the pod that begins a run reads it
 
     def __init__(
         self, cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: Parameters, step: Scope
@@ -89,8 +86,7 @@ class LeaseSession:
         self._stored_run_state: RunState | None = None
         self._absences = _MachineAbsences()
         self._last_problem = ""
-        self._inherited_last_copies: frozenset[str] = frozenset()
-        """The machines that the Lease listed as holding a last copy, until they are added to the run state."""
+        self._inherited_last_copies: frozenset[str] = frozenset()  # listed in the Lease, and not yet in the run state
 
     @property
     def not_held_reason(self) -> str | None:
@@ -185,19 +181,13 @@ class LeaseSession:
         return requests.with_start_advice(self._cluster, poll, result, self.lock.lease_state)
 
     def finish(self, poll: Poll, result: Result) -> str:
-        """Store the step's result, with retries.
-
-        Return a note for the status message if that failed, otherwise an empty string.
-        """
+        """Store the step's result, with retries. Return a note for the status message if that failed, else ""."""
         self._try_acquire()
         final_state = replace(self.build_lease_state(poll), last_run=self._last_run(poll, result))
         return self._store_with_retries(final_state)
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
-        """Store the state that the next pod needs after the run is suspended.
-
-        A suspended run keeps both the Lease and its Argo mutex.
-        """
+        """Store the state that the next pod needs. A suspended run keeps both the Lease and its Argo mutex."""
         run_state = state_for_suspension(poll.run_state, wait, poll.snapshot.server_time)
         self._store_with_retries(replace(self.build_lease_state(poll), run_state=run_state))
 

@@ -32,14 +32,20 @@ from guards.shared.naming import (
 )
 from guards.subcommand_parameters import SubmitParameters
 
-MAX_FINDINGS_BYTES = 16_000
-"""The most bytes of findings in the step's output. Argo stores outputs in the Workflow."""
+MAX_FINDINGS_BYTES = 16_000  # in the step's output, which Argo stores in the Workflow
 _UNSAFE_CHARACTER = re.compile(r"['$`]|\{(?=\{)")
 """A single quote, a dollar sign, a backtick, or the first brace of `{{`."""
 
 _NAME_HASH_LENGTH = 10  # `run_name_prefix` leaves room for 17 characters
 _RETRY_NUMBER = re.compile(r"\(\d+\)$")
 """What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
+
+
+class SubmitRefused(Exception):
+    """No run may be started."""
+
+    def __init__(self, code: Exit, cause: Finding) -> None:
+        self.result = Result.failed(code, cause)
 
 
 def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
@@ -66,22 +72,21 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
 def _start_and_follow(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters
 ) -> Result:
+    def log(message: str) -> None:
+        journal.log_line(clock.now(), message)
+
     namespace = parameters.workflow_namespace
     name = submitted_run_name(parameters)
     try:
         run = cluster.get(WORKFLOW, namespace, name)
-        journal.log_line(clock.now(), f"following run {name}, which an earlier attempt started")
+        log(f"following run {name}, which an earlier attempt started")
     except NotFound:
         run = _create_run(cluster, parameters, name)
-        journal.log_line(clock.now(), f"started run {name}")
+        log(f"started run {name}")
 
     journal.write_outputs({RUN_OUTPUT: name})
     stop_command = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
-    hint = f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}"
-    journal.log_line(clock.now(), hint)
-
-    def log(message: str) -> None:
-        journal.log_line(clock.now(), message)
+    log(f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}")
 
     follower = WorkflowFollower(cluster, clock, namespace, name, uid=get_str(run, "metadata", "uid"), on_wait=log)
     result = follower.wait_for_result(timeout=None)
@@ -95,30 +100,6 @@ def _start_and_follow(
 
 def _was_superseded(workflow: Object) -> bool:
     return any(step.decision == Decision.SUPERSEDED for step in read_steps(workflow))
-
-
-def findings_json(result: Result) -> str:
-    """Return the causes of a failure as JSON that stays data wherever Argo pastes it.
-
-    They quote Node conditions and the like. Hera's inline scripts and `when` conditions put a parameter between single
-    quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
-    """
-    rows = []
-    for finding in shrink_findings(result.findings, MAX_FINDINGS_BYTES):
-        remedies = [remedy_to_json(remedy) for remedy in sort_by_risk(finding.remedies)]
-        rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
-    return _UNSAFE_CHARACTER.sub(_to_json_escape, json.dumps(rows))
-
-
-def _to_json_escape(match: re.Match[str]) -> str:
-    return f"\\u{ord(match[0]):04x}"
-
-
-class SubmitRefused(Exception):
-    """No run may be started."""
-
-    def __init__(self, code: Exit, cause: Finding) -> None:
-        self.result = Result.failed(code, cause)
 
 
 def submitted_run_name(parameters: SubmitParameters) -> str:
@@ -175,3 +156,20 @@ def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> 
         )
         raise SubmitRefused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
     return template
+
+
+def findings_json(result: Result) -> str:
+    """Return the causes of a failure as JSON that stays data wherever Argo pastes it.
+
+    They quote Node conditions and the like. Hera's inline scripts and `when` conditions put a parameter between single
+    quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
+    """
+    rows = []
+    for finding in shrink_findings(result.findings, MAX_FINDINGS_BYTES):
+        remedies = [remedy_to_json(remedy) for remedy in sort_by_risk(finding.remedies)]
+        rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
+    return _UNSAFE_CHARACTER.sub(_to_json_escape, json.dumps(rows))
+
+
+def _to_json_escape(match: re.Match[str]) -> str:
+    return f"\\u{ord(match[0]):04x}"

@@ -1,4 +1,8 @@
-"""The workflow's steps (preflight, control-plane, workers, wait, report), callable from a pod, a shell or Python."""
+"""The workflow's steps (preflight, control-plane, workers, wait, report), callable from a pod, a shell or Python.
+
+`run_step` looks a step up in `STEPS`. `supervision` has `control-plane` and `workers`, `ending` has `report`, and the
+others have a module of their name. `startup` is what they share. The polling loops are in `guards.runner`.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

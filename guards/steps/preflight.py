@@ -51,7 +51,6 @@ from guards.steps.startup import (
 )
 
 PREFLIGHT_POLL_INTERVAL = timedelta(seconds=10)
-"""The interval between polls while preflight waits."""
 GATE_TRIES = 8
 """The number of attempts, 5 s apart, to confirm that the admission gate is enforcing.
 

@@ -86,23 +86,12 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     Permissions on infrastructure machines cannot be checked in advance, because their kinds are known only after
     polling. If one is missing, it is reported as a problem of the affected pool.
     """
-    _require_step_permissions(environment, parameters, poller)
-    return poller.poll()
-
-
-def new_notifier(environment: Environment, session: LeaseSession) -> Notifier | None:
-    if not environment.receiver:
-        return None
-    return Notifier(environment.clock, environment.journal, environment.receiver, session)
-
-
-def _require_step_permissions(environment: Environment, parameters: Parameters, poller: Poller) -> None:
-    """Raise Forbidden unless the step may read its Workflow and the Cluster's objects, and use the RolloutPermit."""
     namespace = parameters.workflow_namespace
     if namespace:
         poller.call_with_retries(lambda: require_permissions(environment, [WORKFLOW], namespace, ["get"]))
     poller.call_with_retries(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
     poller.call_with_retries(lambda: _raise_if_missing(missing_permit_permissions(environment.cluster, parameters)))
+    return poller.poll()
 
 
 def has_lease(environment: Environment, parameters: Parameters, poller: Poller, verbs: Iterable[str]) -> bool:
@@ -210,3 +199,9 @@ def stored_result(
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     is_automatic_retry = was_retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
     return last_run.result if is_automatic_retry else None
+
+
+def new_notifier(environment: Environment, session: LeaseSession) -> Notifier | None:
+    if not environment.receiver:
+        return None
+    return Notifier(environment.clock, environment.journal, environment.receiver, session)

@@ -18,18 +18,12 @@ from guards.shared.storage import StorageEntry
 class Capacity:
     """How many disks, or their equivalent, a storage system has after a replacement, and how many it should have."""
 
-    unit: str
-    """The plural of what is counted, and where, such as `OSDs running on Node a`."""
-    usable_count: int
-    """The number that is usable now. The health checks, not this rule, wait for the data to fill them."""
-    expected_count: int
-    """The expected number, which is usually what the old machine had."""
-    shortage_remedies: tuple[Remedy, ...]
-    """What to do about each likely cause of a shortage, the likeliest first."""
-    lower_expected_remedy: Remedy | None = None
-    """How to lower `expected_count`, if it is a setting of the system."""
-    evidence: str = ""
-    """What the system itself says about a shortage."""
+    unit: str  # the plural of what is counted, and where, such as `OSDs running on Node a`
+    usable_count: int  # the number that is usable now; the health checks, not this rule, wait for the data to fill them
+    expected_count: int  # the expected number, which is usually what the old machine had
+    shortage_remedies: tuple[Remedy, ...]  # what to do about each likely cause of a shortage, the likeliest first
+    lower_expected_remedy: Remedy | None = None  # how to lower `expected_count`, if it is a setting of the system
+    evidence: str = ""  # what the system itself says about a shortage
 
 
 class CapacityShortage(NamedTuple):

@@ -18,33 +18,27 @@ class DiskErasure:
 
     disks: Disks
     text: str
-    remedies: tuple[Remedy, ...] = ()
-    """How to make the provider keep the disks instead of wiping them, or the reverse."""
+    remedies: tuple[Remedy, ...] = ()  # how to make the provider keep the disks instead of wiping them, or the reverse
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemovalCircumstances:
     """How a machine with data can be removed."""
 
-    disk_erasure: DiskErasure | None = None
-    """None for a provider of which nothing is known."""
+    disk_erasure: DiskErasure | None = None  # None for a provider of which nothing is known
     is_drained: bool = True
-    remediation_may_delete: bool = False
-    """Whether the run's remediation may delete the Machine, and not only reboot it."""
-    machine_health_check_names: tuple[str, ...] = ()
-    """The MachineHealthChecks that select it."""
+    remediation_may_delete: bool = False  # whether the run's remediation may delete the Machine, and not only reboot it
+    machine_health_check_names: tuple[str, ...] = ()  # the MachineHealthChecks that select it
 
 
 @dataclass(frozen=True, slots=True)
 class Contradiction:
     """One way in which a `storage` entry does not match how a machine would be removed."""
 
-    waiver_name: str
-    """The name by which it is waived."""
+    waiver_name: str  # the name by which it is waived
     text: str
     remedies: tuple[Remedy, ...] = ()
-    holds_machine: bool = False
-    """Whether it holds the machine. Otherwise it is a warning."""
+    holds_machine: bool = False  # whether it holds the machine; otherwise it is a warning
 
 
 SIDERO_ERASURE = DiskErasure(Disks.WIPED, "Sidero erases every disk of a host")

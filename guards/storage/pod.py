@@ -1,9 +1,9 @@
 """What a storage step's pod does: read its values, open its clients, run, and report to Argo.
 
-A storage step is a built-in hook. Its pod is started with one of three verbs:
+A storage step is a built-in hook. Its pod is started with one of three verbs, which `step_runner` carries out:
 
-- A phase, such as `beforeMachine`, does that phase's work (`step_runner`).
-- TRIAL_ARGUMENT followed by a phase only tries the step, with the read-only account (`trial`).
+- A phase, such as `beforeMachine`, does that phase's work.
+- TRIAL_ARGUMENT followed by a phase only tries the step, with the read-only account.
 - ACCESS_ARGUMENT only verifies the accounts, so that a missing permission is found before the machine goes.
 """
 

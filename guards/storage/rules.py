@@ -22,8 +22,7 @@ class NodeState:
     boot_id: str
     is_reporting: bool
     """Whether its kubelet reports, even if only that the Node is not Ready. Only a silent Node becomes Unknown."""
-    ready_since: datetime | None
-    """None if the Node is not Ready."""
+    ready_since: datetime | None  # None if the Node is not Ready
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,8 +43,7 @@ class WorkloadClientFactory:
     hook_inputs: Mapping[str, str]
     """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
     secret_reader: SecretReader
-    certificate_dir: Path
-    """Where the certificates are written."""
+    certificate_dir: Path  # where the certificates are written
     sleep: Callable[[float], None]
 
     def open_client(self, secret: str) -> Client:

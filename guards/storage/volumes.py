@@ -48,16 +48,12 @@ _UNBOUND_PHASES = ("Available", "Released", "Failed")
 class VolumeSource:
     """What serves a volume."""
 
-    driver: str = "unknown"
-    """The name of the CSI or FlexVolume driver, or of the in-tree source's field."""
-    nfs_server: str = ""
-    """For NFS, the address of the server."""
+    driver: str = "unknown"  # the name of the CSI or FlexVolume driver, or of the in-tree source's field
+    nfs_server: str = ""  # for NFS, the address of the server
     is_exported_by_a_pod: bool = False
     """Whether it has the annotation of the NFS provisioner that is its own server, at the IP address of a Service."""
-    ceph_cluster_id: str = ""
-    """For Ceph, the attribute `clusterID`."""
-    secret_namespace: str = ""
-    """The namespace of the Secret with which a Node mounts it."""
+    ceph_cluster_id: str = ""  # for Ceph, the attribute `clusterID`
+    secret_namespace: str = ""  # the namespace of the Secret with which a Node mounts it
     has_one_replica: bool = False
     """Whether its attributes show one replica. They are immutable, so it may have more by now."""
 
@@ -70,14 +66,12 @@ class Volume:
     uid: str
     resource_version: str
     is_deleting: bool
-    claim_key: str
-    """The claim that has or had it, as `NAMESPACE/NAME`. Empty if there is none."""
+    claim_key: str  # the claim that has or had it, as `NAMESPACE/NAME`; empty if there is none
     claim_uid: str
     is_bound: bool
     is_local_or_host_path: bool
     """Whether it is a `local` or `hostPath` volume, and so is on a Node whatever its affinity says."""
-    node_affinity_terms: tuple[AffinityTerm, ...]
-    """The terms of its required node affinity."""
+    node_affinity_terms: tuple[AffinityTerm, ...]  # the terms of its required node affinity
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
     is_retained: bool = False
@@ -107,6 +101,14 @@ def is_ready(manifest: Object) -> bool:
     conditions = get_list(manifest, "status", "conditions")
     statuses = [(get_str(condition, "type"), get_str(condition, "status")) for condition in conditions]
     return ("Ready", "True") in statuses and not is_deleting(manifest)
+
+
+def ready_condition(conditions: Iterable[Object]) -> Object:
+    """Return the condition of type Ready. Empty if there is none."""
+    for condition in conditions:
+        if get_str(condition, "type") == "Ready":
+            return condition
+    return {}
 
 
 def read_node(manifest: Object) -> Node:
@@ -177,11 +179,3 @@ def find_replica_count(parameters: Object) -> int | None:
     """Return the number of replicas in the parameters of a StorageClass, or in the attributes of a volume."""
     values = [str(value) for key, value in parameters.items() if key.rpartition("/")[2] in _REPLICA_COUNTS]
     return min((int(value) for value in values if value.isdecimal()), default=None)
-
-
-def ready_condition(conditions: Iterable[Object]) -> Object:
-    """Return the condition of type Ready. Empty if there is none."""
-    for condition in conditions:
-        if get_str(condition, "type") == "Ready":
-            return condition
-    return {}

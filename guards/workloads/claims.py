@@ -22,10 +22,8 @@ class StrandedClaim:
     """A PersistentVolumeClaim that is bound to a local volume of the replaced Node."""
 
     name: str
-    old_node_name: str
-    """The replaced Node."""
-    may_be_deleted: bool
-    """Whether the config file declares its data disposable, or waives its loss."""
+    old_node_name: str  # the replaced Node
+    may_be_deleted: bool  # whether the config file declares its data disposable, or waives its loss
     may_be_intact: bool = False
     """Whether the volume may still exist, because a Node has the old name, as after an in-place update."""
 

@@ -41,21 +41,14 @@ class Controller:
     name: str
     created_at: datetime | None
     is_deleting: bool
-    has_owner: bool
-    """Whether it belongs to another object, such as an operator's resource."""
-    replicas: int
-    """`spec.replicas`. Not meaningful for a DaemonSet."""
-    ready_replicas: int
-    """`status.readyReplicas`. Not meaningful for a DaemonSet."""
-    has_all_pods: bool
-    """For a DaemonSet, whether every Node that its current spec selects has a pod."""
+    has_owner: bool  # whether it belongs to another object, such as an operator's resource
+    replicas: int  # `spec.replicas`; not meaningful for a DaemonSet
+    ready_replicas: int  # `status.readyReplicas`; not meaningful for a DaemonSet
+    has_all_pods: bool  # for a DaemonSet, whether every Node that its current spec selects has a pod
     selector: Selector
-    scheduling_digest: str
-    """A digest of the fields of the pod template that select its Nodes."""
-    node_requirements: NodeRequirements
-    """What the pod template requires of a Node."""
-    pod_creation_error: str
-    """Why it cannot create a pod, if its status has a reason."""
+    scheduling_digest: str  # a digest of the fields of the pod template that select its Nodes
+    node_requirements: NodeRequirements  # what the pod template requires of a Node
+    pod_creation_error: str  # why it cannot create a pod, if its status has a reason
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"

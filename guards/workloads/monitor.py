@@ -69,8 +69,7 @@ class WorkloadMonitor:
     session_factory: SessionFactory
     parameters: Parameters
     clock: Clock
-    on_new_reading: Callable[[], object] = lambda: None
-    """Called when an answer arrives that can change a decision."""
+    on_new_reading: Callable[[], object] = lambda: None  # called when an answer arrives that can change a decision
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _baselines: dict[str, BaselineReading] = field(default_factory=dict)
     _comparisons: dict[BaselineComparison, ComparisonReading] = field(default_factory=dict)

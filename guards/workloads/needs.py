@@ -11,8 +11,7 @@ from guards.storage.affinity import AffinityTerm, Node, parse_affinity_term
 HOSTNAME_LABEL = "kubernetes.io/hostname"
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
 """The labels whose values identify a host or a release, and so change with a replacement."""
-_ZERO_QUANTITY = re.compile(r"0+(\.0*)?[A-Za-z]*")
-"""A Kubernetes quantity such as `0` or `0Gi`."""
+_ZERO_QUANTITY = re.compile(r"0+(\.0*)?[A-Za-z]*")  # a Kubernetes quantity such as `0` or `0Gi`
 _REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -23,8 +22,7 @@ class NodeCapabilities:
     name: str
     uid: str
     labels: Mapping[str, str]
-    resource_names: frozenset[str]
-    """The names of its extended resources and huge pages, such as `nvidia.com/gpu`."""
+    resource_names: frozenset[str]  # the names of its extended resources and huge pages, such as `nvidia.com/gpu`
     taints: tuple[str, ...]
 
     @property
@@ -55,8 +53,7 @@ class NodeRequirements:
 
     mandatory_labels: frozenset[str] = frozenset()
     """The labels that the Node must have in any case, each as `KEY` or `KEY=VALUE`."""
-    node_affinity_terms: tuple[AffinityTerm, ...] = ()
-    """The alternatives of the required node affinity."""
+    node_affinity_terms: tuple[AffinityTerm, ...] = ()  # the alternatives of the required node affinity
     resource_names: frozenset[str] = frozenset()
     """The names of the extended resources and huge pages that the pod requests."""
 

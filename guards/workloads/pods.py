@@ -55,25 +55,18 @@ class Pod:
     owner_kind: str
     """Such as `ReplicaSet` or `Rollout.argoproj.io`. A pod without a controller is its own owner, of kind `Pod`."""
     owner_name: str
-    owner_uid: str
-    """For a mirror pod, the UID of the Node whose kubelet created it."""
+    owner_uid: str  # for a mirror pod, the UID of the Node whose kubelet created it
     is_recreated_on_eviction: bool
     """Whether it is meant to keep running, and its owner creates another one after an eviction."""
-    has_ended: bool
-    """Whether it has finished, or is being deleted."""
-    is_healthy: bool
-    """Whether it is Ready, has not ended, and has no container in a crash loop."""
-    ready_duration: timedelta | None
-    """How long it has been Ready. None if it is not Ready, or the time is unknown."""
+    has_ended: bool  # whether it has finished, or is being deleted
+    is_healthy: bool  # whether it is Ready, has not ended, and has no container in a crash loop
+    ready_duration: timedelta | None  # how long it has been Ready; None if it is not Ready, or the time is unknown
     awaits_volumes: bool
     """Whether it may be waiting for a volume: it is unscheduled, or has not started a container yet."""
-    unhealthy_reason: str
-    """Kubernetes' explanation of why it does not work, for messages."""
+    unhealthy_reason: str  # Kubernetes' explanation of why it does not work, for messages
     node_requirements: NodeRequirements
-    claim_names: tuple[str, ...]
-    """The names of its PersistentVolumeClaims."""
-    restart_counts: Mapping[str, int]
-    """The restarts of each container that has any, by `NAMESPACE/POD/CONTAINER`."""
+    claim_names: tuple[str, ...]  # the names of its PersistentVolumeClaims
+    restart_counts: Mapping[str, int]  # the restarts of each container that has any, by `NAMESPACE/POD/CONTAINER`
 
 
 def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | None = None) -> Pod:

@@ -8,15 +8,7 @@ from pathlib import Path
 from guards.shared.naming import policy_name
 from workflows.exporter.changes import Change
 from workflows.exporter.overlay import OVERLAY_ROOT
-from workflows.exporter.setting_notes import (
-    exemption_typo_notes,
-    external_volume_warnings,
-    ignored_storage_warnings,
-    ineffective_setting_notes,
-    storage_conflict_warnings,
-    unknown_worker_notes,
-    worker_order_notes,
-)
+from workflows.exporter.setting_notes import collect_setting_notes
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
@@ -44,13 +36,7 @@ def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Ite
         if change.path.name == POLICY_FILE:
             yield from _removed_binding_notes(change)
 
-    yield from unknown_worker_notes(site)
-    yield from worker_order_notes(site)
-    yield from exemption_typo_notes(site)
-    yield from ineffective_setting_notes(site)
-    yield from storage_conflict_warnings(site)
-    yield from ignored_storage_warnings(site)
-    yield from external_volume_warnings(site)
+    yield from collect_setting_notes(site)
 
 
 def crd_install_note(root: Path) -> str:

@@ -85,8 +85,18 @@ class Todo:
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")
         if self.moved:
-            parts.append(_format_advice(self.path, self.namespace, self.moved))
+            parts.append(self._namespace_advice())
         return "".join(parts)
+
+    def _namespace_advice(self) -> str:
+        """Return the steps to remove `namespace:`, ordered so that the user's own objects keep their namespace."""
+        names = join_truncated(list(self.moved))
+        cause = f"{self.path} is yours and sets `namespace: {self.namespace}`, which moves {names} there."
+        steps = REMOVE_NAMESPACE_ADVICE
+        is_cluster_overlay = self.path.parent.name not in RESERVED_OVERLAYS
+        if is_cluster_overlay:
+            steps = CLUSTER_OVERLAY_ADVICE + steps
+        return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=self.namespace)}"
 
 
 def read_kustomizations(site: Site, root: Path) -> Kustomizations:
@@ -136,7 +146,6 @@ def required_edits(
         dangling = kustomize.dangling_entries(content, names_by_folder[path.parent])
         todo = Todo(path, add=missing, remove=dangling)
 
-        # kustomize puts every namespaced object of the folder into the kustomization's `namespace`.
         if content.get("namespace"):
             namespace = str(content["namespace"])
             folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
@@ -146,6 +155,23 @@ def required_edits(
 
         if todo.add or todo.remove or todo.moved:
             yield todo
+
+
+def _find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
+    """Return the objects in these exported files that name another namespace, RolloutPermits first."""
+    permits: list[str] = []
+    other_objects: list[str] = []
+    for text in texts:
+        for manifest in yaml.safe_load_all(text):
+            metadata = manifest.get("metadata", {})
+            if metadata.get("namespace", namespace) == namespace:
+                continue
+            name = f"{manifest['kind']} {metadata['namespace']}/{metadata['name']}"
+            if manifest["kind"] == ROLLOUT_PERMIT.name:
+                permits.append(name)
+            else:
+                other_objects.append(name)
+    return (*permits, *other_objects)
 
 
 def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) -> Site:
@@ -174,7 +200,7 @@ def image_pin_changes(
     for path, content in user_kustomizations.values():
         entries = kustomize.find_image_entries(content, site.image.name)
         if may_update and not entries:
-            yield from _image_name_changes(site, root, Kustomization(path, content))
+            yield from _image_name_changes(site, root, path, content)
         versions = [kustomize.pinned_version(entry) for entry in entries]
         other_versions = [version for version in versions if version and version != site.image.pin]
         if not other_versions:
@@ -185,12 +211,11 @@ def image_pin_changes(
         yield Change(path, old, kustomize.replace_image_pin(old, site.image))
 
 
-def _image_name_changes(site: Site, root: Path, kustomization: Kustomization) -> Iterator[Change]:
+def _image_name_changes(site: Site, root: Path, path: PurePosixPath, content: Manifest) -> Iterator[Change]:
     """Yield the edit that gives the entry of the last exported step image, or of the placeholder, the new image.
 
     An entry with `newName` is the user's own replacement, and would redirect the new image too, so it is left alone.
     """
-    path, content = kustomization
     if path.parent != TEMPLATE_PATH.parent:
         return
     for name in (_read_exported_image_name(root), PLACEHOLDER_IMAGE):
@@ -238,32 +263,3 @@ def kustomization_notes(site: Site, user_kustomizations: Kustomizations) -> Iter
                     f"{path} pins {site.image.name} by newTag and by digest: Renovate skips such an entry. "
                     f'Write one: newTag: "{kustomize.pinned_version(entry)}"'
                 )
-
-
-def _find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
-    """Return the objects in these exported files that name another namespace, RolloutPermits first."""
-    permits: list[str] = []
-    other_objects: list[str] = []
-    for text in texts:
-        for manifest in yaml.safe_load_all(text):
-            metadata = manifest.get("metadata", {})
-            if metadata.get("namespace", namespace) == namespace:
-                continue
-            name = f"{manifest['kind']} {metadata['namespace']}/{metadata['name']}"
-            if manifest["kind"] == ROLLOUT_PERMIT.name:
-                permits.append(name)
-            else:
-                other_objects.append(name)
-    return (*permits, *other_objects)
-
-
-def _format_advice(path: PurePosixPath, namespace: str, moved_objects: Iterable[str]) -> str:
-    """Return the message for the user. Its steps are ordered so that the user's own objects keep their namespace."""
-    names = join_truncated(list(moved_objects))
-    cause = f"{path} is yours and sets `namespace: {namespace}`, which moves {names} there."
-
-    steps = REMOVE_NAMESPACE_ADVICE
-    is_cluster_overlay = path.parent.name not in RESERVED_OVERLAYS
-    if is_cluster_overlay:
-        steps = CLUSTER_OVERLAY_ADVICE + steps
-    return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=namespace)}"

@@ -8,7 +8,7 @@ It may return a *status*: a value that looks like a verdict, such as a boolean o
 raising an exception or by exiting with a code other than 0. An author who writes `return False` probably wants to stop
 the rollout, but the hook succeeds and the rollout goes on.
 
-Such a value often passes through a variable or a helper function first, so `trace_origins` follows it back.
+Such a value often passes through a variable or a helper function first, so `_trace_origins` follows it back.
 """
 
 import ast
@@ -35,8 +35,7 @@ _STARTS_A_PROCESS = re.compile(r"run|call|check_call|check_output|[Pp]open|syste
 _STATUS_TYPE = re.compile(r"bool|int")
 _STATUS_CALL = re.compile(r"bool|all|any|isinstance|(os\.)?system|(subprocess\.)?(call|run)|\w*(Error|Exception|Exit)")
 _STATUS_WORD = re.compile(r"\s*(false|error|fail(ed|ure)?|abort(ed)?|unsafe|unhealthy|not (ok|ready|safe))\b", re.I)
-_STATUS_KEYS = ("ok", "success", "error", "failed")
-"""The keys that make a returned dict look like a status, as in `{"ok": False}`."""
+_STATUS_KEYS = ("ok", "success", "error", "failed")  # as in {"ok": False}
 _MAX_QUOTED_CODE_CHARS = 60
 
 
@@ -48,15 +47,15 @@ def missing_module_warnings(site: Site, hook: Hook, template: Manifest) -> Itera
         folder = (folder / file).parent
 
     image = template.get("script", {}).get("image", "")
-    for imported in find_imports(template):
-        if imported.requirement_level is ImportNeed.OPTIONAL:
+    for module, need in find_imports(template).items():
+        if need is ImportNeed.OPTIONAL:
             continue
         if image == site.image.reference:
-            cause = _why_not_in_step_image(imported.module_name)
+            cause = _why_not_in_step_image(module)
         else:
-            cause = _why_not_in_other_image(imported.module_name, image, folder)
+            cause = _why_not_in_other_image(module, image, folder)
         if cause:
-            yield f"it imports {imported.module_name}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
+            yield f"it imports {module}, {cause}. Next: {CUSTOM_IMAGE_ADVICE}"
 
 
 def _why_not_in_step_image(module: str) -> str:

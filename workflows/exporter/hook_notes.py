@@ -1,7 +1,7 @@
 """The warnings that `export` prints about hooks: likely mistakes, which a working hook could also contain.
 
-A mistake that is sure to fail the hook stops the export instead (`manifests.hooks`). This module checks what a
-run gives a hook: its ServiceAccount, and its *values*, such as `machine`. The value `prepared` passes the result of a
+A mistake that is sure to fail the hook stops the export instead (`manifests.hooks`). This module checks what a run
+gives a hook: its ServiceAccount, and its *values*, such as `machine`. The value `prepared` passes the result of a
 `beforeMachine` hook to an `afterMachine` hook. `hook_code_notes` checks what the code itself does.
 
 The checks read the hook's exported Argo template. If the hook is a Python function, that template has a generated
@@ -21,8 +21,7 @@ from workflows.manifests.hooks.tags import tag_warnings
 from workflows.manifests.hooks.values import format_phases_with_value, is_always_empty
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.added_hooks import find_hook_phases
-from workflows.site.hook_levels import merge_phase_hooks, pools_lacking_prepared_input
+from workflows.site.hook_levels import find_hook_phases, merge_phase_hooks, pools_lacking_prepared_input
 from workflows.site.sections.hooks import HOOK_ACCOUNT, Hook
 
 _MAY_PRINT = re.compile(r"print|stdout|subprocess|\bos\.|importlib")
@@ -36,8 +35,7 @@ def collect_hook_warnings(site: Site, templates: dict[str, Manifest]) -> Iterato
     for phase in Phase:
         for hook in merge_phase_hooks(site, phase):
             source = f" ({hook.python})" if isinstance(hook.python, str) else ""
-            unique_warnings = dict.fromkeys(_hook_warnings(site, phase, hook, templates))
-            for warning in unique_warnings:
+            for warning in dict.fromkeys(_hook_warnings(site, phase, hook, templates)):
                 yield f"warning: {phase} hook {hook.name}{source}: {warning}"
 
 
@@ -79,11 +77,7 @@ def _missing_result_warnings(site: Site, hook: Hook, templates: dict[str, Manife
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 
     source = _find_preparing_hook(site, hook)
-    if source is None:
-        return
-
-    template = templates[Phase.BEFORE_MACHINE.template_of(source)]
-    if _has_no_result(template):
+    if source is not None and _has_no_result(templates[Phase.BEFORE_MACHINE.template_of(source)]):
         yield f"it uses prepared, but the beforeMachine hook {source} has no result. Next: return one there"
 
 
@@ -152,7 +146,10 @@ def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
 
 
 def _account_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
-    """Yield a warning if the hook's ServiceAccount is not exported, or cannot serve `guards.Cluster.connect`."""
+    """Yield a warning if the hook's ServiceAccount is not exported, or cannot serve `guards.Cluster.connect`.
+
+    That call reads Machines, so it needs the account of `serviceAccounts: [guards]` instead of the default one.
+    """
     if hook.account == GUARDS_ACCOUNT and "guards" not in site.service_accounts:
         yield f"it runs as {GUARDS_ACCOUNT}, which is not exported. Next: {_EXPORT_ACCOUNT_ADVICE}"
 

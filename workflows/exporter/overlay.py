@@ -143,7 +143,7 @@ def _build_files(site: Site) -> Iterator[_File]:
 
 
 def _check_sizes(files: Iterable[_File]) -> None:
-    """Raise SiteError if a Kubernetes object is too large. `patch_text_checks` does that for the pools."""
+    """Raise SiteError if a Kubernetes object is too large. `patch_checks` does that for the pools."""
     errors = []
     for path, documents in files:
         for document in documents:

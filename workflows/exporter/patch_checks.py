@@ -29,13 +29,8 @@ from workflows.yamls.reading import InvalidYaml
 
 _MAX_NAMED_POOLS = 3
 
-MAX_POOL_BYTES = MIB
-"""Maximum total size of a pool's Talos patches.
-
-It equals the size limit of the Secret that stores a machine's configuration.
-"""
-MAX_ANNOTATION_BYTES = 256 * 1024
-"""Kubernetes' size limit for annotations, into which client-side apply copies the whole object."""
+MAX_POOL_BYTES = MIB  # the limit of the Secret that stores a machine's configuration
+MAX_ANNOTATION_BYTES = 256 * 1024  # client-side apply copies the whole object into an annotation
 
 ExportedPatchReader = Callable[[Cluster, Pool], Sequence[str] | None]
 """A function that returns a pool's patches from the existing overlay, or None if the pool is not there."""
@@ -43,10 +38,7 @@ ExportedPatchReader = Callable[[Cluster, Pool], Sequence[str] | None]
 
 @dataclass(slots=True)
 class _PatchFindings:
-    """Errors and warnings about Talos patches.
-
-    Each message maps to the names of the affected pools, because pools can share a patch.
-    """
+    """Errors and warnings. Each message maps to the names of the affected pools, because pools can share a patch."""
 
     errors: dict[str, list[str]] = field(default_factory=dict)
     warnings: dict[str, list[str]] = field(default_factory=dict)
@@ -67,22 +59,8 @@ class _PoolPatches:
     sources: list[PatchSource]
 
 
-def _format_messages(messages: dict[str, list[str]]) -> list[str]:
-    """Return each message followed by the first names of its pools, as in `MESSAGE [a, b, c and 2 more]`."""
-    lines = []
-    for message, pools in messages.items():
-        names = ", ".join(pools[:_MAX_NAMED_POOLS])
-        if len(pools) > _MAX_NAMED_POOLS:
-            names += f" and {len(pools) - _MAX_NAMED_POOLS} more"
-        lines.append(f"{message} [{names}]")
-    return lines
-
-
 class BadPatches(SiteError):
-    """Raised if a pool's versions or Talos config patches would break a machine or cause an unintended replacement.
-
-    `export` then writes nothing.
-    """
+    """A pool's versions or Talos patches would break a machine, or replace one unintentionally. Nothing was written."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         noun = "error" if len(problems) == 1 else "errors"
@@ -94,8 +72,7 @@ class PatchReport(NamedTuple):
     """What `export` tells the user about patches that have no error."""
 
     warnings: list[str]
-    validation_message: str
-    """A message on whether talosctl has validated the patches. Empty if there are none."""
+    validation_message: str  # whether talosctl has validated the patches; empty if there are none
     skipped_check_messages: list[str]
 
 
@@ -117,6 +94,17 @@ def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | No
         validation_message=validation_message if patched_pools else "",
         skipped_check_messages=summarize_unchecked_briefly(findings.not_checked),
     )
+
+
+def _format_messages(messages: dict[str, list[str]]) -> list[str]:
+    """Return each message followed by the first names of its pools, as in `MESSAGE [a, b, c and 2 more]`."""
+    lines = []
+    for message, pools in messages.items():
+        names = ", ".join(pools[:_MAX_NAMED_POOLS])
+        if len(pools) > _MAX_NAMED_POOLS:
+            names += f" and {len(pools) - _MAX_NAMED_POOLS} more"
+        lines.append(f"{message} [{names}]")
+    return lines
 
 
 def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
@@ -151,50 +139,6 @@ def _parse_program_patch(text: str, name: str) -> PatchSource:
     except (InvalidYaml, InputLimitExceeded) as error:
         raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
     return PatchSource(text, SourceLocation(name, line=1), documents)
-
-
-def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _PatchFindings) -> str:
-    """Add what the rules of `guards.judge` find in each pool to `findings`.
-
-    Return the message that says whether talosctl has validated the patches. It is empty if talosctl has a finding
-    of its own, because the message would then contradict that finding.
-    """
-    with ExitStack() as stack:
-        try:
-            session = stack.enter_context(talosctl.talosctl_session())
-            validation_message = f"Talos patches validated with talosctl {session.version}" if pools else ""
-            capabilities = Capabilities(get_talosctl=lambda: session, may_have_placeholders=True)
-        except talosctl.TalosctlUnavailable as reason:
-            capabilities = Capabilities(may_have_placeholders=True)
-            validation_message = (
-                f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
-                "invalid values (docs/configuration.md)"
-            )
-
-        for patches in pools:
-            has_talosctl_finding = _judge_pool(site, patches, capabilities, findings)
-            if has_talosctl_finding:
-                validation_message = ""
-    return validation_message
-
-
-def _judge_pool(site: Site, patches: _PoolPatches, capabilities: Capabilities, findings: _PatchFindings) -> bool:
-    """Add what the rules find in one pool to `findings`. Return whether talosctl itself has reported something."""
-    waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
-    next_machine = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
-    has_talosctl_finding = False
-    for rule, finding in judge(next_machine):
-        level, text = format_for_offline(rule, finding, waivers)
-        if rule.name == rejected_by_talosctl.__name__:
-            if capabilities.get_talosctl is None:
-                continue  # a missing talosctl is reported once, and not for each pool
-            has_talosctl_finding = True
-
-        if level is RuleLevel.NOT_CHECKED:
-            findings.not_checked.append(finding)
-        else:
-            findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
-    return has_talosctl_finding
 
 
 def _check_size(patches: _PoolPatches, findings: _PatchFindings) -> None:
@@ -250,3 +194,47 @@ def _check_boms(patches: _PoolPatches, read_exported: ExportedPatchReader, findi
                 f"To keep them, {keep_advice}. To replace them, save the file without the mark"
             )
             findings.add(patches.pool, source.place, text)
+
+
+def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _PatchFindings) -> str:
+    """Add what the rules of `guards.judge` find in each pool to `findings`.
+
+    Return the message that says whether talosctl has validated the patches. It is empty if talosctl has a finding
+    of its own, because the message would then contradict that finding.
+    """
+    with ExitStack() as stack:
+        try:
+            session = stack.enter_context(talosctl.talosctl_session())
+            validation_message = f"Talos patches validated with talosctl {session.version}" if pools else ""
+            capabilities = Capabilities(get_talosctl=lambda: session, may_have_placeholders=True)
+        except talosctl.TalosctlUnavailable as reason:
+            capabilities = Capabilities(may_have_placeholders=True)
+            validation_message = (
+                f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
+                "invalid values (docs/configuration.md)"
+            )
+
+        for patches in pools:
+            has_talosctl_finding = _judge_pool(site, patches, capabilities, findings)
+            if has_talosctl_finding:
+                validation_message = ""
+    return validation_message
+
+
+def _judge_pool(site: Site, patches: _PoolPatches, capabilities: Capabilities, findings: _PatchFindings) -> bool:
+    """Add what the rules find in one pool to `findings`. Return whether talosctl itself has reported something."""
+    waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
+    next_machine = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
+    has_talosctl_finding = False
+    for rule, finding in judge(next_machine):
+        level, text = format_for_offline(rule, finding, waivers)
+        if rule.name == rejected_by_talosctl.__name__:
+            if capabilities.get_talosctl is None:
+                continue  # a missing talosctl is reported once, and not for each pool
+            has_talosctl_finding = True
+
+        if level is RuleLevel.NOT_CHECKED:
+            findings.not_checked.append(finding)
+        else:
+            findings.add(patches.pool, finding.yaml_node.place, text, error=level is RuleLevel.ERROR)
+    return has_talosctl_finding

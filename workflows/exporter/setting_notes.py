@@ -23,7 +23,17 @@ _POOL_RULES = ("minor-skip", "downgrade", "kubelet-skew", "version-skew")
 """The rules whose waiver, written as RULE/NAME, has the name of a pool as its NAME."""
 
 
-def unknown_worker_notes(site: Site) -> Iterator[str]:
+def collect_setting_notes(site: Site) -> Iterator[str]:
+    yield from _unknown_worker_notes(site)
+    yield from _worker_order_notes(site)
+    yield from _exemption_typo_notes(site)
+    yield from _ineffective_setting_notes(site)
+    yield from _storage_conflict_warnings(site)
+    yield from _ignored_storage_warnings(site)
+    yield from external_volume_warnings(site)
+
+
+def _unknown_worker_notes(site: Site) -> Iterator[str]:
     """Yield a note for each name in `workerOrder` that is not a worker pool in the config file.
 
     This is not an error, because the user may define more MachineDeployments in their own manifests.
@@ -41,7 +51,7 @@ def unknown_worker_notes(site: Site) -> Iterator[str]:
                 yield f"{key}: {name} is not listed in its workers{typo_hint}"
 
 
-def worker_order_notes(site: Site) -> Iterator[str]:
+def _worker_order_notes(site: Site) -> Iterator[str]:
     """Yield a note if pools do not roll out as `workers` lists them. Only entries with `replicas` set the order."""
     for cluster in site.enforced:
         if cluster.worker_order:
@@ -58,7 +68,7 @@ def worker_order_notes(site: Site) -> Iterator[str]:
             )
 
 
-def exemption_typo_notes(site: Site) -> Iterator[str]:
+def _exemption_typo_notes(site: Site) -> Iterator[str]:
     """Yield a "did you mean" note for each name under `exempt` that looks like a typo of a configured worker pool.
 
     This is only a note, because the name may belong to a real pool that the user defines outside the config file.
@@ -76,7 +86,7 @@ def exemption_typo_notes(site: Site) -> Iterator[str]:
                 yield f"{key}: {name} is not listed in its workers{typo_hint}"
 
 
-def ineffective_setting_notes(site: Site) -> Iterator[str]:
+def _ineffective_setting_notes(site: Site) -> Iterator[str]:
     """Yield a note for each setting that watch mode ignores, and for waivers that may match nothing."""
     for cluster in site.clusters:
         if cluster.worker_order and not site.enforces(cluster):
@@ -115,7 +125,7 @@ def _unmatched_waiver_notes(site: Site) -> Iterator[str]:
         yield f"not checked: whether these waivers match anything, which a run logs [{names}]"
 
 
-def storage_conflict_warnings(site: Site) -> Iterator[str]:
+def _storage_conflict_warnings(site: Site) -> Iterator[str]:
     """Yield one warning for each contradiction, with the clusters that have it.
 
     A contradiction does not fail the export, because only a run can see which machines have data.
@@ -133,7 +143,7 @@ def storage_conflict_warnings(site: Site) -> Iterator[str]:
         yield format_with_remedies(text, contradiction.remedies)
 
 
-def ignored_storage_warnings(site: Site) -> Iterator[str]:
+def _ignored_storage_warnings(site: Site) -> Iterator[str]:
     """Yield one warning for each line about storage that does not apply as written, with the clusters concerned."""
     affected_clusters: dict[str, list[str]] = {}
     for cluster in site.clusters:
@@ -193,9 +203,11 @@ def external_volume_warnings(site: Site) -> Iterator[str]:
     drivers = set()
     for cluster in site.enforced:
         for declaration in volume_declarations(site, cluster):
-            if declaration.data is not Data.EXTERNAL:
+            if declaration.data is not Data.EXTERNAL or not declaration.driver:
                 continue
-            if declaration.driver and _stores_data_on_machines(declaration.driver):
+            # The driver is judged by its name alone, because `export` cannot read the cluster.
+            backend = identify_backend(VolumeSource(driver=declaration.driver), frozenset(), CephLocations())
+            if not backend.can_be_external():
                 drivers.add(declaration.driver)
 
     for driver in sorted(drivers):
@@ -203,9 +215,3 @@ def external_volume_warnings(site: Site) -> Iterator[str]:
             f"warning: volumes calls the driver {driver} external, but it usually keeps its data on the machines. "
             "Runs do not wait for that data. Next: use a `storage` entry or a check instead (docs/storage.md)"
         )
-
-
-def _stores_data_on_machines(driver: str) -> bool:
-    """Judge a driver by its name alone, because `export` cannot read the cluster."""
-    backend = identify_backend(VolumeSource(driver=driver), frozenset(), CephLocations())
-    return not backend.can_be_external()

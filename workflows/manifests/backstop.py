@@ -37,20 +37,14 @@ from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, desc
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
-RETENTION_SECONDS = 24 * 60 * 60
-"""How long the Workflow of a finished pass is retained."""
-
-_PASS_INTERVAL_MINUTES = 10
-"""The time between two passes, which is also the deadline of each."""
+RETENTION_SECONDS = 24 * 60 * 60  # of a finished pass's Workflow
+_PASS_INTERVAL_MINUTES = 10  # also the deadline of each pass
 
 _PARALLEL_ENTRYPOINT = "all"
 BACKSTOP_COMMAND = "backstop"
 PING_STEP = "backstop-ping"
 CLUSTERS_PER_STEP = 100
-"""The most clusters that one step checks.
-
-Their names must fit into the environment variable with the step's inputs, and the step must end within ten minutes.
-"""
+"""Their names must fit into the environment variable with the step's inputs, and the step must end in ten minutes."""
 
 
 @isolate_hera_context

@@ -26,7 +26,6 @@ from workflows.site.sections.clusters import Cluster
 from workflows.site.storage_levels import cluster_storage_entries
 
 CHECKS_ROLE = "capi-rollout-checks"
-
 PRECONDITIONS_ROLE = "capi-rollout-preconditions"
 CLUSTER_WIDE = ""
 """The key for cluster-wide rules in a mapping from namespace to RBAC rules. These rules go into a ClusterRole."""
@@ -34,10 +33,7 @@ _LIST = ("list",)
 
 
 def required_secret_names(site: Site, *, include_checks: bool = True) -> list[str]:
-    """Return the names of the Secrets that the health checks and the preconditions use.
-
-    If `include_checks` is false, leave out those of the health checks.
-    """
+    """Return the names of the Secrets that the preconditions use, and with `include_checks` the health checks."""
     names: set[str] = set()
     if include_checks:
         names.update(check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret)
@@ -69,7 +65,7 @@ def check_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
         if source.name:
             namespace_rules.append(RbacRule(group, (source.resource,), verbs=("get",), resource_names=(source.name,)))
         else:
-            namespace_rules.append(RbacRule(group, (source.resource,), verbs=("list",)))
+            namespace_rules.append(RbacRule(group, (source.resource,), _LIST))
         if source.allow_empty and source.namespace:
             namespace_rules.append(RbacRule("", ("namespaces",), verbs=("get",), resource_names=(source.namespace,)))
     return {namespace: tuple(dict.fromkeys(namespace_rules)) for namespace, namespace_rules in by_namespace.items()}
@@ -114,8 +110,7 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule
 
 
 def template_rbac_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
-    """Yield the RBAC rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions
-    need.
+    """Yield the rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions need.
 
     For a control-plane kind that this tool does not support, the workers are assumed to use KubeadmConfigTemplates.
     """

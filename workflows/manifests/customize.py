@@ -77,22 +77,15 @@ def apply_customize(site: Site, generated: Manifest) -> Manifest:
     try:
         files = UserCodeLoader(site.hook_files.folder, site.image.reference)
         customized = _call_customize(files, site.customize, generated)
-        _require_safe_changes(site, generated, customized)
+        violations = list(_find_unsafe_changes(site, generated, customized))
+        if violations:
+            cause = "; ".join(f"it {violation}" for violation in violations)
+            raise UserCodeError(cause, "undo that; docs/python.md#change-the-exported-template lists what may change")
     except UserCodeError as error:
         raise SiteError(f"customize ({site.customize}): {error}") from error
 
     ordered: Manifest = copy_key_order(generated, customized)
     return ordered
-
-
-def _require_safe_changes(site: Site, generated: Manifest, customized: Manifest) -> None:
-    # The backstop looks up finished runs, and so do the user's own Workflows, which run as `submitter`.
-    needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
-    violations = _find_unsafe_changes(generated, customized, needs_run_history=needs_run_history)
-    if violations:
-        cause = "; ".join(f"it {violation}" for violation in violations)
-        advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
-        raise UserCodeError(cause, advice)
 
 
 def _call_customize(files: UserCodeLoader, location: str, generated: Manifest) -> Manifest:
@@ -135,21 +128,17 @@ def _to_hera(manifest: Manifest) -> WorkflowTemplate:
     return cast(WorkflowTemplate, WorkflowTemplate.from_dict(manifest))
 
 
-def _find_unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history: bool) -> list[str]:
-    """Return a phrase for each change that is refused.
+def _find_unsafe_changes(site: Site, generated: Manifest, customized: Manifest) -> Iterator[str]:
+    old = generated["spec"]
+    new = customized.get("spec", {})
+    yield from _check_metadata(generated["metadata"], customized.get("metadata", {}))
+    yield from _check_spec(old, new)
 
-    `needs_run_history` says that the retention of finished runs must not change, because the backstop or a rollout
-    step looks them up.
-    """
-    old = before["spec"]
-    new = after.get("spec", {})
-    changes = list(_check_metadata(before["metadata"], after.get("metadata", {})))
-    changes += _check_spec(old, new)
+    # The backstop looks up finished runs, and so do the user's own Workflows, which run as `submitter`.
+    needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
     if needs_run_history and new.get("ttlStrategy") != old["ttlStrategy"]:
-        changes.append(
-            "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
-        )
-    return [*changes, *check_templates(old, new)]
+        yield "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
+    yield from _check_templates(old, new)
 
 
 def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
@@ -208,8 +197,7 @@ def _keeps_labels(old: Manifest, new: Manifest) -> bool:
     return all(label in new.get("labels", {}).items() for label in old["labels"].items())
 
 
-def check_templates(generated_spec: Manifest, customized_spec: Manifest) -> Iterator[str]:
-    """Compare the generated spec with the customized one, and yield a phrase for each refused change."""
+def _check_templates(generated_spec: Manifest, customized_spec: Manifest) -> Iterator[str]:
     generated_templates = {template["name"]: template for template in generated_spec["templates"]}
     customized_names = [template.get("name", "") for template in customized_spec.get("templates", [])]
     for name in generated_templates:
@@ -231,9 +219,24 @@ def check_templates(generated_spec: Manifest, customized_spec: Manifest) -> Iter
             yield from _check_template_fields(generated_templates[name], template, f"step {name}")
         else:
             yield from _check_added_template(name, template)
-    yield from _check_calls(
-        _find_additions(generated_spec, customized_spec, generated_templates), generated_templates, customized_names
-    )
+
+    additions = _find_additions(generated_spec, customized_spec, generated_templates)
+    yield from _check_calls(additions, generated_templates, customized_names)
+
+
+def _check_step_order(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[str]:
+    """Allow further groups of steps between the generated ones, which stay alone in their groups."""
+    changed = _generated_step_names([group for group in generated_groups if group not in customized_groups])
+    generated_names = _generated_step_names(generated_groups)
+    customized_names = [step.get("name") for step in chain.from_iterable(customized_groups)]
+    customized_order = [name for name in customized_names if name in generated_names]
+
+    if changed:
+        yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
+    elif customized_order != generated_names:
+        yield "reorders or repeats the steps"
+    elif customized_groups[-1] != generated_groups[-1]:
+        yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
 
 
 def _find_additions(
@@ -284,21 +287,6 @@ def _check_calls(
             yield f"calls step {name} from another place, without its conditions"
         elif name not in customized_names:
             yield f"calls a template {name} that it does not add"
-
-
-def _check_step_order(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[str]:
-    """Allow further groups of steps between the generated ones, which stay alone in their groups."""
-    changed = _generated_step_names([group for group in generated_groups if group not in customized_groups])
-    generated_names = _generated_step_names(generated_groups)
-    customized_names = [step.get("name") for step in chain.from_iterable(customized_groups)]
-    customized_order = [name for name in customized_names if name in generated_names]
-
-    if changed:
-        yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
-    elif customized_order != generated_names:
-        yield "reorders or repeats the steps"
-    elif customized_groups[-1] != generated_groups[-1]:
-        yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
 
 
 def _called_templates(part: Any) -> Iterator[str]:

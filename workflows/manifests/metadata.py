@@ -5,21 +5,14 @@ from typing import Any
 Manifest = dict[str, Any]
 """One Kubernetes object, or a part of one, as it is written to YAML."""
 
-RUNNER_ACCOUNT = "capi-rollout-runner"
-"""The ServiceAccount of the Workflow steps that never reboot or delete a machine."""
-REMEDIATOR_ACCOUNT = "capi-rollout-remediator"
-"""The ServiceAccount of the Workflow steps that may reboot or delete a stuck machine.
-
-It is generated only if remediation is enabled.
-"""
-STORAGE_ACCOUNT = "capi-rollout-storage-step"
-"""The ServiceAccount of storage steps. Unlike that of hooks, it may read Workflows."""
-DRILL_ACCOUNT = "capi-rollout-drill"
-"""The ServiceAccount of a drill's own steps. It may only read."""
+# The ServiceAccounts. `rbac` says what each may do.
+RUNNER_ACCOUNT = "capi-rollout-runner"  # the steps that never reboot or delete a machine
+REMEDIATOR_ACCOUNT = "capi-rollout-remediator"  # the steps that may; it exists only if remediation is enabled
+STORAGE_ACCOUNT = "capi-rollout-storage-step"  # unlike that of hooks, it may read Workflows
+DRILL_ACCOUNT = "capi-rollout-drill"  # a drill's own steps; it may only read
 SENSOR_ACCOUNT = "capi-rollout-sensor"
 EVENT_SOURCE_ACCOUNT = "capi-rollout-event-source"
-BACKSTOP_NAME = "capi-rollout-backstop"
-"""The name of the backstop's ServiceAccount, WorkflowTemplate and CronWorkflow."""
+BACKSTOP_NAME = "capi-rollout-backstop"  # also the name of its WorkflowTemplate and CronWorkflow
 
 SYNC_WAVE = "argocd.argoproj.io/sync-wave"
 PART_OF_LABELS = {"app.kubernetes.io/part-of": "capi-rollout"}
@@ -30,9 +23,6 @@ def build_manifest(api_version: str, kind: str, metadata: Manifest, **body: Any)
 
 
 def build_metadata(name: str, namespace: str, **extra_fields: Any) -> Manifest:
-    """Return the metadata of a generated object, with the `part-of` label.
-
-    Pass an empty `namespace` for a cluster-scoped object.
-    """
+    """Return the metadata of a generated object, with the `part-of` label. A cluster-scoped one has no `namespace`."""
     namespace_field = {"namespace": namespace} if namespace else {}
     return {"name": name, **namespace_field, "labels": dict(PART_OF_LABELS), **extra_fields}

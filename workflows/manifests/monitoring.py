@@ -38,31 +38,18 @@ from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, spli
 from workflows.site import Cluster, Site
 
 NAME = "capi-rollout"
-_ARGO_PREFIX = "argo_workflows_"
-_MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
-"""PromQL for the Machines that are being provisioned or deleted."""
-_LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
-"""PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
-
 MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
+_ACTIVE_LEASE_SECONDS = 300  # a run counts as active if it has renewed its Lease within this time
 
+_ARGO_PREFIX = "argo_workflows_"
 FAILED_RUNS = f'{_ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
-
+_MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
+_EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"  # zero if the Machine reports no date
+_LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'  # a run renews its Lease every 15 s
 REJECTIONS_METRIC = "apiserver_validating_admission_policy_check_total"
-"""The API server metric that counts the writes that an admission policy has rejected, by binding.
-
-It includes the dry-run writes that test the gate.
-"""
+"""Counts the writes that an admission policy has rejected, by binding. It includes the dry runs that test the gate."""
 FORBIDDEN_REQUESTS = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
-"""PromQL selector for Machine and MachineSet requests that the API server rejected with 403.
-
-It does not count the dry-run requests that test the admission gate. It cannot be limited to one workload cluster.
-"""
-
-_ACTIVE_LEASE_SECONDS = 300
-"""The alerts count a run as active if it has renewed its Lease within this time."""
-_EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"
-"""The metric for the time at which a Machine's certificates expire. It is zero if the Machine reports none."""
+"""This one does not count the dry runs that test the gate, but it cannot be limited to one workload cluster."""
 
 
 def build_manifests(site: Site) -> Iterator[Manifest]:
@@ -87,7 +74,6 @@ def build_manifests(site: Site) -> Iterator[Manifest]:
 
 
 def _general_alerts() -> Iterator[Manifest]:
-    """Yield the alerts that apply in both watch mode and enforce mode."""
     notice_seconds = int(CERTIFICATE_NOTICE_PERIOD.total_seconds())
     changing_clusters = f"count by (namespace, cluster_name) ({_MACHINES_IN_TRANSITION})"
     active_runs = _with_cluster_label(f"{_LEASE_AGE} < {_ACTIVE_LEASE_SECONDS}", lease_name("(.+)"))
@@ -214,8 +200,7 @@ def _expiry_suffix(cluster: str) -> str:
 
 
 def _queue_full_clause(site: Site) -> str:
-    """Return a PromQL clause that suppresses the CapiRolloutHeld alert while `maxConcurrentClusters` runs are already
-    active.
+    """Return a PromQL clause that suppresses CapiRolloutHeld while `maxConcurrentClusters` runs are active.
 
     A run that is queued behind them renews no Lease, so it would look inactive.
     """
@@ -266,8 +251,7 @@ class _Panel(NamedTuple):
     title: str
     query: str
     legend: str
-    unit: str = ""
-    """A Grafana unit, such as `s`. Empty for a plain number."""
+    unit: str = ""  # a Grafana unit, such as `s`; empty for a plain number
 
 
 PANELS = (

@@ -70,14 +70,8 @@ from workflows.site import Cluster, Site
 from workflows.site.sections.hooks import HOOK_ACCOUNT
 from workflows.site.storage_levels import StorageHook
 
-RUN_ROLE = "capi-rollout-run"
-"""The Role with the permissions that every step needs in the runs' namespace."""
-
-CLUSTERS_PER_ROLE = 500
-"""The maximum number of clusters that one Role covers.
-
-A Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster.
-"""
+RUN_ROLE = "capi-rollout-run"  # what every step needs in the runs' namespace
+CLUSTERS_PER_ROLE = 500  # a Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster
 
 _CORE_GROUP = ""
 _RBAC_GROUP = "rbac.authorization.k8s.io"
@@ -87,8 +81,7 @@ class BoundRole(NamedTuple):
     """A Role to generate, with the ServiceAccounts that its binding names."""
 
     name: str
-    namespace: str
-    """Empty for a ClusterRole."""
+    namespace: str  # empty for a ClusterRole
     rules: tuple[RbacRule, ...]
     service_account_names: tuple[str, ...]
 
@@ -106,31 +99,6 @@ def build_manifests(site: Site) -> list[Manifest]:
         if account not in user_service_account_names(site):
             service_accounts.append(_service_account(site, account))
     return service_accounts + roles
-
-
-def _service_account(site: Site, name: str) -> Manifest:
-    """Return a ServiceAccount with the configured image pull Secrets.
-
-    Kubernetes gives them to each of the account's pods that names none, such as a step of a user's Workflow.
-    """
-    account = build_manifest("v1", "ServiceAccount", build_metadata(name, service_account_namespace(site, name)))
-    secrets = site.pod_template.image_pull_secrets
-    if secrets and name not in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT):  # those two run the image of Argo Events
-        account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
-    return account
-
-
-def service_account_namespace(site: Site, account: str) -> str:
-    """Return the namespace of a ServiceAccount, which is that of its pods."""
-    return site.trigger_namespace if account in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT) else site.argo.namespace
-
-
-def user_service_account_names(site: Site) -> tuple[str, ...]:
-    """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
-    generated = [HOOK_ACCOUNT]
-    if "guards" in site.service_accounts:
-        generated.append(GUARDS_ACCOUNT)
-    return tuple(account for account in site.hook_accounts if account not in generated)
 
 
 def list_bound_roles(site: Site) -> Iterator[BoundRole]:
@@ -212,14 +180,10 @@ def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
     if site.has_trigger:
         yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, service_account_names=(SENSOR_ACCOUNT,))
     if site.backstop:
-        yield BoundRole(
-            f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, service_account_names=(BACKSTOP_NAME,)
-        )
+        yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP_NAME,))
         yield from _settings_roles(site, BACKSTOP_NAME)
     if "submitter" in site.service_accounts:
-        yield BoundRole(
-            SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, service_account_names=(SUBMITTER_ACCOUNT,)
-        )
+        yield BoundRole(SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER_ACCOUNT,))
     if "guards" in site.service_accounts:
         yield from _guards_account_roles(site)
 
@@ -280,6 +244,31 @@ def _read_only_rules(site: Site, namespace: str) -> tuple[RbacRule, ...]:
     machine_resources = _machine_resources(site, namespace)
     rules = cluster_rbac_rules(machine_resources, leases=(), providers=_provider_kinds(site, namespace))
     return select_read_only_rules(rules)
+
+
+def _service_account(site: Site, name: str) -> Manifest:
+    """Return a ServiceAccount with the configured image pull Secrets.
+
+    Kubernetes gives them to each of the account's pods that names none, such as a step of a user's Workflow.
+    """
+    account = build_manifest("v1", "ServiceAccount", build_metadata(name, service_account_namespace(site, name)))
+    secrets = site.pod_template.image_pull_secrets
+    if secrets and name not in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT):  # those two run the image of Argo Events
+        account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
+    return account
+
+
+def service_account_namespace(site: Site, account: str) -> str:
+    """Return the namespace of a ServiceAccount, which is that of its pods."""
+    return site.trigger_namespace if account in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT) else site.argo.namespace
+
+
+def user_service_account_names(site: Site) -> tuple[str, ...]:
+    """Return the hook ServiceAccounts that the user must create. `export` generates only their RoleBinding."""
+    generated = [HOOK_ACCOUNT]
+    if "guards" in site.service_accounts:
+        generated.append(GUARDS_ACCOUNT)
+    return tuple(account for account in site.hook_accounts if account not in generated)
 
 
 def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Manifest]:

@@ -19,19 +19,10 @@ from workflows.manifests.settings_text import format_settings
 from workflows.manifests.sizes import KIB, json_size
 from workflows.site import Notification, Site
 
-_ALL_CLUSTERS = ""
-"""The key of the values that apply to every cluster, in a mapping whose other keys are NAMESPACE/NAME."""
+_ALL_CLUSTERS = ""  # the key of the defaults, in a mapping whose other keys are NAMESPACE/NAME
 
-MAX_INLINE_BYTES = 16 * KIB
-"""Maximum size in bytes of the per-cluster settings (`siteValues`) that are embedded in the WorkflowTemplate.
-
-Larger ones go into ConfigMaps.
-"""
-MAX_MOUNTED_SECRETS = 32
-"""The maximum number of notification Secrets that are mounted into a step's pod.
-
-If the config file names more, each pod mounts only the Secret of its own cluster.
-"""
+MAX_INLINE_BYTES = 16 * KIB  # larger settings (`siteValues`) go into ConfigMaps instead of the WorkflowTemplate
+MAX_MOUNTED_SECRETS = 32  # with more notification Secrets, each pod mounts only that of its own cluster
 PLACEHOLDER_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
@@ -84,10 +75,7 @@ def _site_wide_values(site: Site) -> dict[str, str]:
 
 
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
-    """Return the run parameter values of each cluster that has its own, keyed by NAMESPACE/NAME.
-
-    The key ALL_CLUSTERS holds the defaults for all clusters.
-    """
+    """Return the default run parameter values, and those of each cluster that has its own."""
     by_cluster = {_ALL_CLUSTERS: _site_wide_values(site)}
     for cluster in site.clusters:
         values = site.own_parameters(cluster) | _notify_parameters(cluster.notify)
@@ -108,15 +96,6 @@ def needs_config_maps(site: Site) -> bool:
     if len(json.dumps(values_by_cluster(site))) > MAX_INLINE_BYTES:
         return True
     return json_size(format_site_values(site)) > MAX_INLINE_BYTES
-
-
-def semaphore_manifests(site: Site) -> list[Manifest]:
-    """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
-    limit = site.max_concurrent_clusters
-    if not limit:
-        return []
-    metadata = build_metadata(SEMAPHORE_CONFIG_MAP, site.argo.namespace)
-    return [build_manifest("v1", "ConfigMap", metadata, data={SEMAPHORE_KEY: str(limit)})]
 
 
 def config_maps(site: Site) -> list[Manifest]:
@@ -148,3 +127,12 @@ def _as_step_inputs(values: dict[str, str]) -> dict[str, str]:
         "siteValues": format_settings({_ALL_CLUSTERS: values}),
         "notifySecret": values.get("notifySecret", PLACEHOLDER_SECRET),
     }
+
+
+def semaphore_manifests(site: Site) -> list[Manifest]:
+    """Return the semaphore's ConfigMap in a list, which is empty if `maxConcurrentClusters` is not set."""
+    limit = site.max_concurrent_clusters
+    if not limit:
+        return []
+    metadata = build_metadata(SEMAPHORE_CONFIG_MAP, site.argo.namespace)
+    return [build_manifest("v1", "ConfigMap", metadata, data={SEMAPHORE_KEY: str(limit)})]

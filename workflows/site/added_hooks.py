@@ -1,17 +1,23 @@
 """Where `Site.with_hooks` adds its hooks: at the top level, to a cluster or to a pool."""
 
-from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 from guards.parameters import Scope
-from guards.shared.argo.hooks import Phase
 from guards.shared.messages.text import short_repr
-from workflows.site.hook_levels import merge_phase_hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.sections.hooks import Hook, Hooks
 from workflows.site.sections.pools import ControlPlane, Pool
+
+
+def as_hook(code: Any) -> Hook:
+    """Wrap a function or a Hera template in a Hook that takes its name. A Hook is returned unchanged."""
+    if isinstance(code, Hook):
+        return code
+    name = getattr(code, "__name__", None) or getattr(code, "name", None)
+    if not isinstance(name, str):
+        raise ValueError(f"{short_repr(code)} has no name; pass Hook(name=..., python=...)")
+    return Hook(name=name.replace("_", "-").strip("-").lower(), python=code)
 
 
 def fields_with_added_hooks(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
@@ -67,34 +73,3 @@ def _updated_cluster_fields(cluster: Cluster, hooks: Hooks, pool_name: str | Non
         f"cluster {cluster.name} lists no pool {short_repr(pool_name)}; its pools: {pool_names}. "
         f"Add a MachineDeployment to its `workers` as {{name: {pool_name}}}; the control plane is {Scope.CONTROL_PLANE}"
     )
-
-
-@dataclass(frozen=True)
-class HookFiles:
-    """The folder of the `python` hook files, and whether building the template may import them."""
-
-    folder: Path = field(default=Path(), compare=False)
-    importable: bool = True
-
-
-def as_hook(code: Any) -> Hook:
-    """Wrap a function or a Hera template in a Hook that takes its name. A Hook is returned unchanged."""
-    if isinstance(code, Hook):
-        return code
-    name = getattr(code, "__name__", None) or getattr(code, "name", None)
-    if not isinstance(name, str):
-        raise ValueError(f"{short_repr(code)} has no name; pass Hook(name=..., python=...)")
-    return Hook(name=name.replace("_", "-").strip("-").lower(), python=code)
-
-
-def find_hook_phases(site: SiteKeys, hook: Hook) -> list[Phase]:
-    """Return the phases that list a hook's function, container or template, under any name."""
-    phases = []
-    for phase in Phase:
-        if any(_runs_same_code(other, hook) for other in merge_phase_hooks(site, phase)):
-            phases.append(phase)
-    return phases
-
-
-def _runs_same_code(hook: Hook, other: Hook) -> bool:
-    return (hook.python, hook.container, hook.template_ref) == (other.python, other.container, other.template_ref)

@@ -14,7 +14,6 @@ the same hook everywhere, and no two pools may list hooks in opposite orders (`r
 import json
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import NamedTuple
 
 from guards.shared.argo.hooks import Phase
 from workflows.site.keys import SiteKeys
@@ -24,35 +23,7 @@ from workflows.site.sections.hooks import Hook, Hooks
 from workflows.site.sections.pools import Pool
 from workflows.site.storage_levels import cluster_storage_entries, storage_step_names
 
-_EVERY_POOL = ""
-"""The key in the run parameter `hooks` for the hooks that apply to every pool of the cluster."""
-
-
-def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
-    """Yield every `hooks` section of the config file, with its path."""
-    yield ("hooks",), site.hooks
-    for index, cluster in enumerate(site.clusters):
-        yield ("clusters", index, "hooks"), cluster.hooks
-        for pool_entry in iter_pool_entries(cluster):
-            yield ("clusters", index, *pool_entry.key_path, "hooks"), pool_entry.pool.hooks
-
-
-def _ordered_hook_names(phase: Phase, *levels: Hooks) -> list[str]:
-    """Return the names of the user's hooks in the order in which they run."""
-    before_storage, after_storage = _split_at_storage(phase, *levels)
-    return list(dict.fromkeys(before_storage + after_storage))
-
-
-def _split_at_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
-    """Return the names of the hooks that run before the storage steps, and of those that run after them."""
-    before_storage: list[str] = []
-    after_storage: list[str] = []
-    for level in levels:
-        for hook in level.of(phase):
-            names = after_storage if hook.after_storage else before_storage
-            if hook.name not in names:
-                names.append(hook.name)
-    return before_storage, after_storage
+_EVERY_POOL = ""  # in the run parameter `hooks`, the key of the hooks that apply to the whole cluster
 
 
 def merge_phase_hooks(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
@@ -96,6 +67,33 @@ def _consecutive_pairs(site: SiteKeys, phase: Phase) -> set[tuple[str, str]]:
     return pairs
 
 
+def _all_hook_sections(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
+    """Yield every `hooks` section of the config file, with its path."""
+    yield ("hooks",), site.hooks
+    for index, cluster in enumerate(site.clusters):
+        yield ("clusters", index, "hooks"), cluster.hooks
+        for pool_entry in iter_pool_entries(cluster):
+            yield ("clusters", index, *pool_entry.key_path, "hooks"), pool_entry.pool.hooks
+
+
+def _ordered_hook_names(phase: Phase, *levels: Hooks) -> list[str]:
+    """Return the names of the user's hooks in the order in which they run."""
+    before_storage, after_storage = _split_at_storage(phase, *levels)
+    return list(dict.fromkeys(before_storage + after_storage))
+
+
+def _split_at_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
+    """Return the names of the hooks that run before the storage steps, and of those that run after them."""
+    before_storage: list[str] = []
+    after_storage: list[str] = []
+    for level in levels:
+        for hook in level.of(phase):
+            names = after_storage if hook.after_storage else before_storage
+            if hook.name not in names:
+                names.append(hook.name)
+    return before_storage, after_storage
+
+
 def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
     """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`. Empty if it has none.
 
@@ -135,25 +133,24 @@ def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, lis
     return by_phase
 
 
-class _Definition(NamedTuple):
-    """A hook, and where the config file defines it."""
-
-    path: KeyPath
-    hook: Hook
-
-
 def require_valid_hooks(site: SiteKeys) -> None:
     """Raise a ValidationError if the hooks in the config file conflict.
 
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
     one phase in contradictory orders.
     """
-    raise_validation_errors([*_find_definition_conflicts(site), *_find_order_conflicts(site)])
+    mistakes = list(_find_definition_conflicts(site))
+    for phase in Phase:
+        try:
+            merge_phase_hooks(site, phase)
+        except ValueError as error:
+            mistakes.append(((), str(error)))
+    raise_validation_errors(mistakes)
 
 
 def _find_definition_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     """Yield the path of each conflicting hook, with its error message."""
-    first_definitions: dict[tuple[Phase, str], _Definition] = {}
+    first_definitions: dict[tuple[Phase, str], tuple[KeyPath, Hook]] = {}
     storage_names: set[str] = set()
     for cluster in site.clusters:
         storage_names.update(entry.name for entry in cluster_storage_entries(site, cluster))
@@ -161,7 +158,7 @@ def _find_definition_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     for path, level in _all_hook_sections(site):
         for phase, index, hook in level.each():
             hook_path = (*path, phase.value, index)
-            original = first_definitions.setdefault((phase, hook.name), _Definition(hook_path, hook))
+            first_path, first_hook = first_definitions.setdefault((phase, hook.name), (hook_path, hook))
             earlier_names = [earlier.name for earlier in level.of(phase)[:index]]
 
             if hook.name in storage_names:
@@ -170,23 +167,28 @@ def _find_definition_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
                 yield hook_path, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
             elif hook.name in earlier_names:
                 yield hook_path, f"{hook.name} is listed more than once; give each {phase} hook its own name"
-            elif dict(hook) != dict(original.hook):
-                cause = f"{hook.name} is defined differently at {_format_path(original.path)}"
+            elif dict(hook) != dict(first_hook):
+                cause = f"{hook.name} is defined differently at {_format_path(first_path)}"
                 yield hook_path, f"{cause}; hooks add up, so rename one of them"
-
-
-def _find_order_conflicts(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
-    for phase in Phase:
-        try:
-            merge_phase_hooks(site, phase)
-        except ValueError as error:
-            yield (), str(error)
 
 
 def _format_path(path: KeyPath) -> str:
     """Return a path in the form `clusters[0].hooks`."""
     segments = [f"[{key}]" if isinstance(key, int) else f".{key}" for key in path]
     return "".join(segments).removeprefix(".")
+
+
+def find_hook_phases(site: SiteKeys, hook: Hook) -> list[Phase]:
+    """Return the phases that list a hook's function, container or template, under any name."""
+    phases = []
+    for phase in Phase:
+        if any(_runs_same_code(other, hook) for other in merge_phase_hooks(site, phase)):
+            phases.append(phase)
+    return phases
+
+
+def _runs_same_code(hook: Hook, other: Hook) -> bool:
+    return (hook.python, hook.container, hook.template_ref) == (other.python, other.container, other.template_ref)
 
 
 def pools_lacking_prepared_input(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:

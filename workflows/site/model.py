@@ -22,7 +22,7 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 from guards.shared.argo.hooks import Phase
 from guards.shared.canary import parse_canary
 from guards.shared.messages.text import short_repr
-from workflows.site.added_hooks import HookFiles, as_hook, fields_with_added_hooks
+from workflows.site.added_hooks import as_hook, fields_with_added_hooks
 from workflows.site.check_levels import collect_cluster_checks, require_valid_checks
 from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters
 from workflows.site.config_file import SiteError as SiteError
@@ -56,6 +56,14 @@ class HeraTemplate(Protocol):
 
     @property
     def retry_strategy(self) -> object: ...
+
+
+@dataclass(frozen=True)
+class HookFiles:
+    """The folder of the `python` hook files, and whether building the template may import them."""
+
+    folder: Path = field(default=Path(), compare=False)
+    importable: bool = True
 
 
 @dataclass(frozen=True)
@@ -248,8 +256,7 @@ class Site(SiteKeys):
                 return True
             settings_by_pool = parse_canary(cluster_canary_json(self, cluster))
             for settings in settings_by_pool.values():
-                needs_approval = settings.after_first_machine or settings.before_workers
-                if needs_approval:
+                if settings.after_first_machine or settings.before_workers:
                     return True
         return False
 

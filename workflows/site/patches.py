@@ -26,10 +26,7 @@ NON_STRING_FIELDS = re.compile(
     r"permissions|mode|defaultMode|mtu|port|debug|persist|wipe|dhcp|ignore|rbac|stableHostname|insecureSkipVerify"
     r"|enabled|disabled|\w+Enabled|(allow|disable|rotate|skip)[A-Z]\w+"
 )
-"""Matches the names of Talos config fields that hold a boolean or number.
-
-In these fields the spelling does not matter: `0o644` equals `420`.
-"""
+"""Matches the Talos config fields that hold a boolean or number. There, spelling is free: `0o644` equals `420`."""
 STRING_MAP_FIELDS = re.compile(
     r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)"
 )
@@ -40,53 +37,21 @@ STRING_MAP_FIELDS = re.compile(
 class PatchSource:
     """A Talos patch with its location in the config file and its parsed YAML, for error messages."""
 
-    text: str
-    """The Talos patch text that `export` writes.
-
-    The Talos providers compare it byte by byte, so any change replaces machines.
-    """
+    text: str  # what `export` writes; the Talos providers compare it byte by byte, so any change replaces machines
     place: SourceLocation
     documents: tuple[YamlNode, ...]
-    serialized: bool = False
-    """True if the user wrote the patch as a YAML mapping or list, so that `text` was generated from it."""
-    dropped_bom: bool = False
-    """True if the file starts with a byte order mark that was dropped from the text."""
+    serialized: bool = False  # the user wrote a YAML mapping or list, so `text` was generated from it
+    dropped_bom: bool = False  # the file starts with a byte order mark that was dropped from the text
 
 
 @dataclass(frozen=True, slots=True)
 class PatchSources:
-    """All Talos patches of the config file, as the user wrote them.
+    """Each pool's patches as the user wrote them, by (namespace, cluster, pool).
 
-    These are ignored when two `Site` objects are compared, so that writing the same patch differently does not make the
-    configs unequal.
+    Comparing two Sites ignores them, so that writing the same patch differently does not make the configs unequal.
     """
 
     by_pool: dict[tuple[str, str, str], list[PatchSource]] = field(default_factory=dict, compare=False)
-    """Each pool's Talos patches as the user wrote them, keyed by (namespace, cluster, pool)."""
-
-
-def _read_patch(entry: YamlNode, folder: Path, read_file: ReadFile) -> PatchSource:
-    """Read one `strategicPatches` entry.
-
-    Raises InvalidYaml or InputLimitExceeded, and for a file also OSError or UnicodeDecodeError.
-    """
-    keys = entry.entries()
-    keep_bom = keys[KEEP_BOM_KEY].value if KEEP_BOM_KEY in keys else False
-    is_file_reference = keys.keys() - {KEEP_BOM_KEY} == {"file"} and isinstance(keep_bom, bool)
-    if is_file_reference:
-        path = folder / entry.text("file")
-        content = read_file(path)
-        text = (BOM if keep_bom else "") + content.removeprefix(BOM)
-        dropped_bom = content.startswith(BOM) and not keep_bom
-        return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped_bom)
-
-    if isinstance(entry.value, str):
-        # The text of a block scalar begins on the line after its `|`.
-        lines_before = entry.place.line if entry.is_block else entry.place.line - 1
-        documents = parse(entry.value, entry.place.path, lines_before)
-        return PatchSource(entry.value, entry.place, tuple(documents))
-
-    return PatchSource(yamls.dump(entry.to_python()), entry.place, (entry,), serialized=True)
 
 
 class PatchReader:
@@ -131,6 +96,27 @@ class PatchReader:
         mistake = Mistake(place, text)
         if mistake not in self._mistakes:
             self._mistakes.append(mistake)
+
+
+def _read_patch(entry: YamlNode, folder: Path, read_file: ReadFile) -> PatchSource:
+    """Read one entry. Raises InvalidYaml or InputLimitExceeded, and for a file also OSError or UnicodeDecodeError."""
+    keys = entry.entries()
+    keep_bom = keys[KEEP_BOM_KEY].value if KEEP_BOM_KEY in keys else False
+    is_file_reference = keys.keys() - {KEEP_BOM_KEY} == {"file"} and isinstance(keep_bom, bool)
+    if is_file_reference:
+        path = folder / entry.text("file")
+        content = read_file(path)
+        text = (BOM if keep_bom else "") + content.removeprefix(BOM)
+        dropped_bom = content.startswith(BOM) and not keep_bom
+        return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped_bom)
+
+    if isinstance(entry.value, str):
+        # The text of a block scalar begins on the line after its `|`.
+        lines_before = entry.place.line if entry.is_block else entry.place.line - 1
+        documents = parse(entry.value, entry.place.path, lines_before)
+        return PatchSource(entry.value, entry.place, tuple(documents))
+
+    return PatchSource(yamls.dump(entry.to_python()), entry.place, (entry,), serialized=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -121,10 +121,8 @@ class Listing:
     pools: list[PoolRow]
     resources: list[ResourceRow]
     definitions: list[DefinitionRow]
-    group_by_definition: Mapping[str, GroupRow | None]
-    """The group of each definition. None if it was deleted between two requests."""
-    controller_properties: Properties
-    """The controller's own properties, which apply unless a group or a definition overrides them."""
+    group_by_definition: Mapping[str, GroupRow | None]  # None if it was deleted between two requests
+    controller_properties: Properties  # these apply unless a group or a definition overrides them
 
 
 _NODES = TypeAdapter(list[NodeRow])

@@ -27,7 +27,7 @@ def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
         advice = f"if it is lost, delete its claim and its PersistentVolume, or add {waiver} to preconditions.waive"
         return CheckOutcome(CheckState.FAILING, f"{describe_shortage(lost)}; {advice}")
 
-    problems = [problem for problem in map(describe_volume_fault, volumes) if problem]
+    problems = [problem for problem in map(_describe_volume_fault, volumes) if problem]
     problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]
     if not problems:
         return CheckOutcome(CheckState.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
@@ -50,7 +50,7 @@ def describe_shortage(volume: Volume) -> str:
     return ""
 
 
-def describe_volume_fault(volume: Volume) -> str:
+def _describe_volume_fault(volume: Volume) -> str:
     """Describe a volume's first problem: a faulty replica, too few copies or a lost connection. Empty if none."""
     active_replicas = [replica for replica in volume.replicas if replica.active]
     for replica in active_replicas:
@@ -75,7 +75,7 @@ def describe_volume_fault(volume: Volume) -> str:
 def _describe_node_fault(node: Node) -> str:
     """Describe why a node with storage pools cannot serve them, or return "" if it can."""
     # With `deletionPolicy: Retain`, a LINSTOR node outlives its Kubernetes Node. That is harmless unless it still
-    # has replicas, which `describe_volume_fault` reports.
+    # has replicas, which `_describe_volume_fault` reports.
     if not node.pools or not node.has_kubernetes_node:
         return ""
     if not node.is_live:

@@ -10,8 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from guards.checks.linstor import controller
-from guards.checks.linstor.controller import Properties
+from guards.checks.linstor.controller import EVACUATION_ACTION, Properties
 from guards.checks.linstor.state import Satellite
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -29,22 +28,19 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 
-_SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
-_NODE = Kind("Node", "", "nodes", ("v1",))
-_PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
-
 CSI_DRIVER = "linstor.csi.linbit.com"
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 _CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
+_SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
+_NODE = Kind("Node", "", "nodes", ("v1",))
+_PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 _VALID_COUNT = re.compile(r"[1-9][0-9]?")
 
 
 @dataclass(frozen=True, slots=True)
 class PersistentVolume:
-    resource: str
-    """The name of the volume in LINSTOR."""
-    claim: str
-    """`NAMESPACE/NAME` of its claim. Empty if there is none."""
+    resource: str  # the name of the volume in LINSTOR
+    claim: str  # `NAMESPACE/NAME`, or empty
     storage_class: str
     evacuation_action: str | None
 
@@ -85,7 +81,7 @@ def _parse_persistent_volume(manifest: Object) -> PersistentVolume | None:
         resource=handle.partition("/")[0],
         claim=claim,
         storage_class=get_str(manifest, "spec", "storageClassName"),
-        evacuation_action=get_annotation(manifest, controller.EVACUATION_ACTION),
+        evacuation_action=get_annotation(manifest, EVACUATION_ACTION),
     )
 
 
@@ -126,11 +122,9 @@ def _parse_kubernetes_node(manifest: Object) -> tuple[str, KubernetesNode]:
 class StorageClass:
     """The placement that a StorageClass asks for. `StorageClass()` stands for a class that is missing or unknown."""
 
-    replica_count: int | None = None
-    """The number of replicas, or None if it is unknown."""
+    replica_count: int | None = None  # None if it is unknown
     uses_drbd: bool = True
-    starts_with_one_replica: bool = False
-    """Whether the driver places one replica whatever the count is, as with `placementPolicy: Balanced`."""
+    starts_with_one_replica: bool = False  # whatever the count is, as with `placementPolicy: Balanced`
     pool_names: tuple[str, ...] = ()
     properties: Mapping[str, str] = field(default_factory=dict)
 

@@ -21,8 +21,7 @@ from guards.checks.linstor.kubernetes_objects import StorageClass
 from guards.kube.api.client import Client
 from guards.kube.errors import Malformed
 
-_METRICS_PATH = "/metrics?error_reports=false"
-"""Counting the error reports would wait up to ten seconds for a satellite."""
+_METRICS_PATH = "/metrics?error_reports=false"  # counting those would wait up to ten seconds for a satellite
 _NODE_STATE_ONLINE = 2
 _DISKLESS_BY_DESIGN = 4
 _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsistent", 90: "Diskless"}
@@ -31,12 +30,10 @@ _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsist
 4 is a replica that is meant to have no disk, and 90 is one that has lost its disk. LINSTOR reports Outdated as unknown.
 """
 
-_SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
-"""A line of Prometheus's text format, such as `linstor_node_state{node="w-1"} 2.0`."""
+_SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")  # such as `linstor_node_state{node="w-1"} 2.0`
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
-_Samples = Mapping[str, list[tuple[dict[str, str], float]]]
-"""The labels and the value of each sample, by metric."""
+_Samples = Mapping[str, list[tuple[dict[str, str], float]]]  # the labels and the value of each sample, by metric
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,13 +97,12 @@ def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
     rows = []
     for labels, total in total_bytes.items():
         node, name, driver = labels
+        has_errors = error_counts.get(labels)
         row = PoolRow(
             storage_pool_name=name,
             node_name=node,
             provider_kind=driver,
-            total_capacity=None
-            if error_counts.get(labels)
-            else _bytes_to_kib(total),  # a pool without capacity is not usable
+            total_capacity=None if has_errors else _bytes_to_kib(total),  # a pool without capacity is not usable
             free_capacity=_bytes_to_kib(free_bytes.get(labels)),
         )
         rows.append(row)

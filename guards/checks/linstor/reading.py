@@ -23,10 +23,8 @@ from guards.checks.linstor.state import LinstorState, Node, Replica, Satellite, 
 from guards.kube.api.client import Client
 from guards.kube.errors import Unreachable
 
-_ERROR_BITS = 0xC000_0000_0000_0000
-"""The bits of `ret_code` that an error sets. A warning sets only the first."""
-_DEFAULT_PERIOD_SECONDS = 3600
-"""LINSTOR's default for `BalanceResourcesInterval` and `BalanceResourcesGracePeriod`."""
+_ERROR_BITS = 0xC000_0000_0000_0000  # the bits of `ret_code` that an error sets; a warning sets only the first
+_DEFAULT_PERIOD_SECONDS = 3600  # LINSTOR's default for `BalanceResourcesInterval` and `BalanceResourcesGracePeriod`
 
 _UNKNOWN_DISK_STATE = ""
 _INACTIVE_FLAGS = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
@@ -40,8 +38,6 @@ def read_state(client: Client, namespace: str) -> LinstorState:
     persistent_volumes = list_persistent_volumes(client)
     satellites = list_satellites(client)
 
-    # With `apiTLS`, LINSTOR's API needs a client certificate, which the API server's proxy cannot present. Its metrics
-    # stay on plain HTTP, so the rows are rebuilt from those, without flags, connections or settings.
     is_from_metrics = any(satellite.uses_api_tls for satellite in satellites.values())
     if is_from_metrics:
         class_names = {pv.resource: pv.storage_class for pv in persistent_volumes}
@@ -60,11 +56,13 @@ def read_state(client: Client, namespace: str) -> LinstorState:
     if is_from_metrics:
         volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
 
+    properties = listing.controller_properties
+    balancing_delay = _period_seconds(properties.balancing_interval) + _period_seconds(properties.balancing_grace)
     return LinstorState(
         namespace=namespace,
         nodes=nodes,
         volumes=tuple(volumes),
-        balancing_delay_seconds=_balancing_delay_seconds(listing.controller_properties),
+        balancing_delay_seconds=balancing_delay,
         is_from_metrics=is_from_metrics,
     )
 
@@ -110,10 +108,6 @@ def _build_pool(row: PoolRow) -> StoragePool:
     return StoragePool(
         name=row.storage_pool_name, provider_kind=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0
     )
-
-
-def _balancing_delay_seconds(properties: Properties) -> int:
-    return _period_seconds(properties.balancing_interval) + _period_seconds(properties.balancing_grace)
 
 
 def _period_seconds(value: str | None) -> int:

@@ -18,8 +18,7 @@ class StoragePool:
     """A storage pool with disks."""
 
     name: str
-    provider_kind: str
-    """The storage backend, such as `LVM_THIN`."""
+    provider_kind: str  # such as `LVM_THIN`
     usable: bool
     free_kib: int
 
@@ -37,13 +36,10 @@ class StoragePool:
 class Satellite:
     """A LinstorSatellite: what Piraeus does when its Node is deleted, and what it sets up on a new one."""
 
-    uses_api_tls: bool
-    """Whether its controller's API needs a client certificate."""
-    deletion_policy: str
-    """Its `deletionPolicy`, such as `Retain`."""
+    uses_api_tls: bool  # whether its controller's API needs a client certificate
+    deletion_policy: str  # such as `Retain`
     pool_names: frozenset[str]
-    pools_with_devices: frozenset[str]
-    """The pools that have `source.hostDevices`."""
+    pools_with_devices: frozenset[str]  # the pools that have `source.hostDevices`
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,18 +47,14 @@ class Node:
     """A LINSTOR node, with the Kubernetes Node and the LinstorSatellite of the same name."""
 
     name: str
-    online: bool
-    """Whether LINSTOR's controller is connected to the node's satellite."""
+    online: bool  # whether LINSTOR's controller is connected to the node's satellite
     accepts_new_replicas: bool
     pools: Mapping[str, StoragePool]
     satellite: Satellite | None
     has_kubernetes_node: bool
-    ready: bool
-    """Whether the Kubernetes Node is Ready."""
-    down_since: datetime | None
-    """When the Kubernetes Node ceased to be Ready, if that is known."""
-    registered_at: datetime | None
-    """When the Kubernetes Node was created."""
+    ready: bool  # whether the Kubernetes Node is Ready
+    down_since: datetime | None  # when the Kubernetes Node ceased to be Ready, if that is known
+    registered_at: datetime | None  # when the Kubernetes Node was created
 
     @property
     def is_live(self) -> bool:
@@ -76,20 +68,14 @@ class Replica:
     node: Node
     uses_drbd: bool
     has_disk: bool
-    active: bool
-    """Whether DRBD is meant to run it."""
-    is_disk_being_removed: bool
-    """Whether LINSTOR is about to remove its disk."""
-    has_temporary_disk: bool
-    """Whether it got its disk only because a workload runs there (`auto-diskful`)."""
-    disk_states: frozenset[str]
-    """The states of all volumes of the resource. An unknown state is the empty string."""
+    active: bool  # whether DRBD is meant to run it
+    is_disk_being_removed: bool  # whether LINSTOR is about to remove its disk
+    has_temporary_disk: bool  # whether it got its disk only because a workload runs there (`auto-diskful`)
+    disk_states: frozenset[str]  # of all volumes of the resource; an unknown state is the empty string
     pool_names: frozenset[str]
     allocated_kib: int
-    connected_peer_names: frozenset[str]
-    """The nodes to which it reports a connection."""
-    standalone_peer_names: frozenset[str]
-    """The nodes to which it no longer tries to connect (StandAlone), as after a split brain."""
+    connected_peer_names: frozenset[str]  # the nodes to which it reports a connection
+    standalone_peer_names: frozenset[str]  # those that it no longer tries to reach, as after a split brain
     created_at: datetime | None
 
     def is_connected_to(self, other: "Replica") -> bool:
@@ -104,22 +90,16 @@ class Volume:
     """A resource definition that has replicas, or that a PersistentVolume refers to."""
 
     resource_name: str
-    claim_name: str
-    """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
+    claim_name: str  # `NAMESPACE/NAME` of the claim that has or had it, or empty
     resource_group_name: str
     desired_copies: int
     uses_drbd: bool
     replicas: tuple[Replica, ...]
-    allowed_pool_names: frozenset[str]
-    """The pools in which its group places replicas. Empty for any."""
-    is_auto_balanced: bool
-    """Whether LINSTOR replaces a replica that it has lost."""
-    forces_initial_sync: bool
-    """Whether a new replica copies every block, even in a thin pool (`ForceInitialSync`)."""
-    deleted_by_evacuation: bool
-    """Whether Piraeus deletes the volume instead of moving it when it evacuates a Node."""
-    is_replica_count_unknown: bool = False
-    """Whether nothing tells how many replicas it should have. `desired_copies` is then 1."""
+    allowed_pool_names: frozenset[str]  # where its group places replicas; empty for any pool
+    is_auto_balanced: bool  # whether LINSTOR replaces a replica that it has lost
+    forces_initial_sync: bool  # whether a new replica copies every block, even in a thin pool (`ForceInitialSync`)
+    deleted_by_evacuation: bool  # whether Piraeus deletes the volume instead of moving it when it evacuates a Node
+    is_replica_count_unknown: bool = False  # `desired_copies` is then 1
 
     @property
     def name(self) -> str:
@@ -169,8 +149,7 @@ class LinstorState:
     volumes: tuple[Volume, ...]
     balancing_delay_seconds: int
     """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
-    is_from_metrics: bool = False
-    """Whether this state comes from the metrics and the StorageClasses, because the API needs a client certificate."""
+    is_from_metrics: bool = False  # and from the StorageClasses, because the API needs a client certificate
 
     def cli_command(self, arguments: str) -> str:
         """Return the command that runs LINSTOR's client in the workload cluster."""

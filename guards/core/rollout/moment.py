@@ -14,6 +14,7 @@ from guards.core.checkpoint import with_history
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
 from guards.core.gate.machines.accounting import gate_of, usable_permits
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
@@ -52,11 +53,6 @@ def preflight_now(poll: Poll, lease_state: LeaseState, lease_refusal: str | None
     wait_finding = wait_before_refusing(poll, lease_state)
     if wait_finding is None:
         return result
-    return _with_leading_wait(result, wait_finding)
-
-
-def _with_leading_wait(result: Result, wait_finding: Finding) -> Result:
-    """Return the refusal with a new first finding, which says what a run would wait for."""
     leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
     failed = Result.failed(result.exit, leading_finding, *result.findings, label=result.label)
     return replace(failed, decision=result.decision, commands=result.commands)
@@ -129,14 +125,12 @@ def _stale_status_findings(poll: Poll) -> list[Finding]:
     subject = f"Cluster {poll.snapshot.cluster.name}"
     remedies = (commands.inspect_cluster_remedy(poll),)
     if is_cluster_unreachable(poll.snapshot):
-        return [
-            Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", subject, remedies=remedies)
-        ]
-    if stale_machines := [
-        machine for machine in poll.machines if is_state_unknown(machine) and not machine.deleting_since
-    ]:
+        text = "Cluster API cannot reach the Nodes, so their state is unknown"
+        return [Finding("G4", text, subject, remedies=remedies)]
+    stale_machines = [machine for machine in exclude_deleting(poll.machines) if is_state_unknown(machine)]
+    if stale_machines:
         text = f"the status of {join_machine_names(stale_machines)} is out of date"
-        return [Finding("G4", text, subject=subject, remedies=remedies)]
+        return [Finding("G4", text, subject, remedies=remedies)]
     return []
 
 

@@ -25,8 +25,7 @@ long gaps.
 
 MIN_HOOK_POLL_INTERVAL = timedelta(seconds=3)
 
-MIN_POLL_DELAY = timedelta(seconds=1)
-"""Keeps a deadline that has already passed from causing a busy loop."""
+MIN_POLL_DELAY = timedelta(seconds=1)  # keeps a deadline that has already passed from causing a busy loop
 
 SUSTAINED_CONDITIONS = (*SUSTAINED_VIOLATIONS, ROLLOUT_COMPLETE, STEP_IS_IDLE)
 """The conclusions, such as "the rollout is complete", that count only after several polls in a row.
@@ -67,10 +66,7 @@ def next_poll_delay(poll: Poll, scope: Scope) -> timedelta:
 
 
 def _hook_poll_interval(poll: Poll) -> timedelta:
-    """Return how soon to reread the Workflow to see whether its running hooks have ended.
-
-    Polling is needed because no event signals the end of a hook.
-    """
+    """Return how soon to reread the Workflow, because no event signals the end of a hook."""
     intervals = [preparation_poll_interval(poll)]
     for round_ in rounds_in_hook_stage(poll):
         if round_.stage_started_at:

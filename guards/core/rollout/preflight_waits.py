@@ -57,6 +57,16 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
     return _wait_for_budget(poll, lease_state, down_machines, deadline)
 
 
+def _wait_at_rest(
+    poll: Poll, lease_state: LeaseState, down_machines: list[Machine], deadline: datetime
+) -> Finding | None:
+    """Return the wait for what may be a scale-up of a cluster that has nothing to roll out."""
+    if any(has_failed(machine, poll) for machine in poll.machines) or not may_be_scaling(poll, lease_state):
+        return None
+    awaited = join_machine_names(down_machines) if down_machines else "the missing machines"
+    return _wait_finding(poll, f"{awaited} to start, which may be a scale-up", deadline)
+
+
 def _has_lasting_refusal(poll: Poll, lease_state: LeaseState, *, at_rest: bool) -> bool:
     """Return whether the run is refused whatever becomes of the machines."""
     if any(check_provider(poll)) or any(check_remediation_support(poll)):
@@ -85,16 +95,6 @@ def _wait_for_status(poll: Poll) -> Finding | None:
     return _wait_finding(poll, f"Cluster API to report the status of {join_machine_names(unknown_machines)}", until)
 
 
-def _wait_at_rest(
-    poll: Poll, lease_state: LeaseState, down_machines: list[Machine], deadline: datetime
-) -> Finding | None:
-    """Return the wait for what may be a scale-up of a cluster that has nothing to roll out."""
-    if any(has_failed(machine, poll) for machine in poll.machines) or not may_be_scaling(poll, lease_state):
-        return None
-    awaited = join_machine_names(down_machines) if down_machines else "the missing machines"
-    return _wait_finding(poll, f"{awaited} to start, which may be a scale-up", deadline)
-
-
 def _wait_for_budget(
     poll: Poll, lease_state: LeaseState, down_machines: list[Machine], deadline: datetime
 ) -> Finding | None:
@@ -104,13 +104,10 @@ def _wait_for_budget(
 
     if _is_explained_by_scale_up(poll, lease_state):
         return _wait_finding(poll, f"{join_machine_names(down_machines)} to start after a scale-up", deadline)
-    if _is_explained_by_reboots(poll):
-        return _wait_for_reboots(poll, down_machines, deadline)
-    return None
+    if not all(_can_await_recovery(counts, poll) for counts in count_budgets(poll)):
+        return None
 
-
-def _wait_for_reboots(poll: Poll, down_machines: list[Machine], deadline: datetime) -> Finding:
-    """Return the wait for machines that may only be rebooting."""
+    # The machines may only be rebooting.
     downtimes = [ready_condition_age(machine, poll) for machine in down_machines if may_recover(machine, poll)]
     # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
     if downtimes:
@@ -148,10 +145,7 @@ def _is_explained_by_scale_up(poll: Poll, lease_state: LeaseState) -> bool:
 
 
 def _fits_without_added_machines(counts: BudgetCounts, poll: Poll, lease_state: LeaseState) -> bool:
-    """Return whether the unavailability budget is exceeded only because of a scale-up since the last run.
-
-    That is the case if the budget is met once the added machines that are still starting are left out of the count.
-    """
+    """Return whether the budget is met without the starting machines that a scale-up since the last run has added."""
     added_count = _count_added_replicas(poll, lease_state)
     starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready_machines))
     # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
@@ -171,11 +165,6 @@ def _count_added_replicas(poll: Poll, lease_state: LeaseState) -> int:
         if recorded_pool := lease_state.run_state.pinned_pools.get(pool.uid):
             added_count += max(0, pool.replicas - recorded_pool.replicas)
     return added_count
-
-
-def _is_explained_by_reboots(poll: Poll) -> bool:
-    """Return whether every budget will be met if the machines that may be rebooting come back."""
-    return all(_can_await_recovery(counts, poll) for counts in count_budgets(poll))
 
 
 def _can_await_recovery(counts: BudgetCounts, poll: Poll) -> bool:

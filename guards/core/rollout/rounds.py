@@ -56,15 +56,9 @@ from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.text import printable
 
-MAX_STORED_ROUNDS = 100
-"""The most rounds that are stored in the Lease, whose size is limited. The oldest are dropped."""
-
-MAX_REASON_LENGTH = 200
-"""The most characters that the Lease stores of the reason why a step has ended its rounds."""
-
-UNNUMBERED = 0
-"""The number of a desired round until `agenda.with_rounds` adds it to the run state."""
-
+MAX_STORED_ROUNDS = 100  # the Lease's size is limited, so the oldest are dropped
+MAX_REASON_LENGTH = 200  # of the stored reason why a step has ended its rounds
+UNNUMBERED = 0  # the number of a desired round until `with_rounds` starts it
 NEW_ROUND_REASON = "its hooks run in a new round"
 
 
@@ -98,11 +92,7 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
 
 
 def needs_current_preconditions(poll: Poll, step_scope: Scope) -> bool:
-    """Return whether the preconditions must be evaluated again now.
-
-    This is the case if a machine's `beforeMachine` hooks are about to start and the precondition results are from an
-    earlier poll.
-    """
+    """Return whether a machine's `beforeMachine` hooks are about to start on the preconditions of an earlier poll."""
     if are_preconditions_current(poll):
         return False
     preparing_next = _preparing_round_numbers(with_rounds(poll, step_scope))
@@ -120,10 +110,8 @@ def with_rounds_ended(poll: Poll, reason: str) -> Poll:
     for round_ in poll.run_state.rounds:
         if round_.is_finished:
             rounds.append(round_)
-        elif (
-            round_.replacement_name and round_.replacement_name not in open_replacement_names
-        ):  # its replacement is complete
-            rounds.append(_complete_round(round_))
+        elif round_.replacement_name and round_.replacement_name not in open_replacement_names:
+            rounds.append(_complete_round(round_))  # its replacement is complete
         else:
             rounds.append(_abandon_round(round_, printable(reason, MAX_REASON_LENGTH)))
     return poll.with_run_state(rounds=tuple(rounds), have_rounds_ended=True)
@@ -169,128 +157,6 @@ def _optional_stages(poll: Poll, new_round: Round) -> tuple[Stage, ...]:
 
 def _preparing_round_numbers(poll: Poll) -> set[int]:
     return {round_.number for round_ in poll.run_state.rounds if round_.stage is Stage.PREPARE}
-
-
-def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
-    """Yield the desired rounds of the machines that have left, and whose replacements are still open.
-
-    Exempt pools get no rounds. No round is started if the supervising step is about to end, because the round would
-    fail when it does. The run's next step takes over that replacement.
-    """
-    is_step_ending = not (
-        describe_work_left(poll, poll.scopes_up_to(step_scope)) or replacements_to_await(poll, step_scope)
-    )
-    unfinished_rounds = [round_ for round_ in poll.run_state.rounds if not round_.is_finished]
-    for replacement in open_replacements(poll):
-        if replacement.removal_started_at is None or replacement.pool_key in poll.parameters.exempt:
-            continue
-        if awaits_control_plane(poll, replacement):
-            continue
-        machines_with_rounds = [
-            round_.machine_name for round_ in unfinished_rounds if round_.replacement_name == replacement.name
-        ]
-        if is_step_ending and not machines_with_rounds:
-            continue
-
-        for machine_name in _machines_to_follow(poll, replacement, machines_with_rounds):
-            yield _round_after_departure(poll, replacement, machine_name)
-
-
-def _machines_to_follow(poll: Poll, replacement: Replacement, machines_with_rounds: list[str]) -> list[str]:
-    """Return a replacement's machines that have a round or pending hooks, or else one to stand for it."""
-    machines_with_hooks = [departure.machine_name for departure in replacement.departures_awaiting_hooks]
-    machine_names = list(dict.fromkeys(machines_with_rounds + machines_with_hooks))
-    return machine_names or [_machine_to_show(poll, replacement)]
-
-
-def _round_after_departure(poll: Poll, replacement: Replacement, machine_name: str) -> Round:
-    """Return the desired round of a machine that has left. It calls the `afterMachine` hooks once they are due."""
-    departures_by_machine = {departure.machine_name: departure for departure in replacement.departures_awaiting_hooks}
-    calls = {}
-    if machine_name not in departures_by_machine:
-        stage = _stage_without_hooks(poll, replacement, machine_name)
-    elif are_after_hooks_due(poll, replacement):
-        stage = Stage.FINISH
-        calls[Phase.AFTER_MACHINE] = encode_after_call(poll, replacement, departures_by_machine[machine_name])
-    else:
-        stage = Stage.REPLACE
-    return Round(
-        UNNUMBERED,
-        machine_name=machine_name,
-        pool_key=replacement.pool_key,
-        stage=stage,
-        replacement_name=replacement.name,
-        hook_calls=calls,
-    )
-
-
-def _machine_to_show(poll: Poll, replacement: Replacement) -> str:
-    """Return the name of the last removed machine if it has a round, or else the replacement's own name."""
-    return (
-        replacement.removed_machine_name
-        if find_open_round(poll, replacement.removed_machine_name)
-        else replacement.name
-    )
-
-
-def _stage_without_hooks(poll: Poll, replacement: Replacement, machine_name: str) -> Stage:
-    """Return the stage of a round whose machine has left, and has no `afterMachine` hooks pending."""
-    if replacement.available_at is None or replacement.departures_awaiting_hooks:
-        open_round = find_open_round(poll, machine_name)
-        if open_round and open_round.stage is Stage.FINISH:
-            return Stage.AVAILABLE  # its hooks are done, so the round moves on to waiting for the successor
-        return Stage.REPLACE
-    return Stage.SOAK if any(replacement_soak_waits(poll, replacement)) else Stage.CHECK
-
-
-def _rounds_for_removals(poll: Poll, step_scope: Scope) -> Iterator[Round]:
-    """Yield the rounds of the upcoming removals.
-
-    The `beforeMachine` hooks run for one machine at a time. They wait until any `afterMachine` hooks that are due have
-    finished. They do not start if the machine can already be removed, or if they have been repeated too often.
-    """
-    is_prepare_stage_free = not any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll))
-    for pool_plan, removal in _removals_of_step(poll, step_scope):
-        pool_key = pool_key_of(pool_plan.pool)
-        for machine in machines_with_data(removal):
-            if removal in pool_plan.allowed_removals:
-                yield Round(UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.REPLACE)
-                continue
-
-            is_next = is_prepare_stage_free and _awaits_only_hooks(pool_plan, removal)
-            if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
-                is_prepare_stage_free = False  # reserved for this machine, even if its hooks do not start
-                if _should_start_hooks(poll, machine.name):
-                    yield Round(
-                        UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.PREPARE, hook_calls=calls
-                    )
-
-
-def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:
-    """Return whether hooks are all that delays the removal. A wait refers to a removal by its machines' names."""
-    return {wait.rule for wait in pool_plan.waits if wait.delayed_machines_text == removal.key} == {"hook"}
-
-
-def _should_start_hooks(poll: Poll, machine_name: str) -> bool:
-    preparation = poll.run_state.preparations.get(machine_name)
-    if preparation is not None and preparation.is_exhausted:
-        return False
-    return not is_removable_now(poll, machine_name)
-
-
-def _removals_of_step(poll: Poll, step_scope: Scope) -> list[tuple[PoolGatePlan, Removal]]:
-    """Return the removals for which this step runs the hooks, those of unavailable machines first."""
-    unavailable_removals = []
-    other_removals = []
-    for pool_plan in plan(poll):
-        for removal in pool_plan.removals:
-            if not is_in_step(poll, step_scope, pool_plan.pool, removal):
-                continue
-            if removal.takes_only_unavailable:
-                unavailable_removals.append((pool_plan, removal))
-            else:
-                other_removals.append((pool_plan, removal))
-    return unavailable_removals + other_removals
 
 
 def _advance_round(poll: Poll, current: Round, desired: Round | None) -> Round:
@@ -410,3 +276,119 @@ def _must_repeat_hooks(poll: Poll, current: Round, desired: Round) -> bool:
     # Before hooks can be needed again although they have succeeded, for example if their effect has worn off.
     hook_runs = (find_hook_run(poll, current.machine_name, phase) for phase in desired.hook_calls)
     return any(hook_run and not hook_run.failure_message for hook_run in hook_runs)
+
+
+def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
+    """Yield the desired rounds of the machines that have left, and whose replacements are still open.
+
+    Exempt pools get no rounds. No round is started if the supervising step is about to end, because the round would
+    fail when it does. The run's next step takes over that replacement.
+    """
+    is_step_ending = not (
+        describe_work_left(poll, poll.scopes_up_to(step_scope)) or replacements_to_await(poll, step_scope)
+    )
+    unfinished_rounds = [round_ for round_ in poll.run_state.rounds if not round_.is_finished]
+    for replacement in open_replacements(poll):
+        if replacement.removal_started_at is None or replacement.pool_key in poll.parameters.exempt:
+            continue
+        if awaits_control_plane(poll, replacement):
+            continue
+        machines_with_rounds = [
+            round_.machine_name for round_ in unfinished_rounds if round_.replacement_name == replacement.name
+        ]
+        if is_step_ending and not machines_with_rounds:
+            continue
+
+        for machine_name in _machines_to_follow(poll, replacement, machines_with_rounds):
+            yield _round_after_departure(poll, replacement, machine_name)
+
+
+def _machines_to_follow(poll: Poll, replacement: Replacement, machines_with_rounds: list[str]) -> list[str]:
+    """Return a replacement's machines that have a round or pending hooks, or else one to stand for it."""
+    machines_with_hooks = [departure.machine_name for departure in replacement.departures_awaiting_hooks]
+    if machine_names := list(dict.fromkeys(machines_with_rounds + machines_with_hooks)):
+        return machine_names
+    if find_open_round(poll, replacement.removed_machine_name):
+        return [replacement.removed_machine_name]
+    return [replacement.name]
+
+
+def _round_after_departure(poll: Poll, replacement: Replacement, machine_name: str) -> Round:
+    """Return the desired round of a machine that has left. It calls the `afterMachine` hooks once they are due."""
+    departures_by_machine = {departure.machine_name: departure for departure in replacement.departures_awaiting_hooks}
+    calls = {}
+    if machine_name not in departures_by_machine:
+        stage = _stage_without_hooks(poll, replacement, machine_name)
+    elif are_after_hooks_due(poll, replacement):
+        stage = Stage.FINISH
+        calls[Phase.AFTER_MACHINE] = encode_after_call(poll, replacement, departures_by_machine[machine_name])
+    else:
+        stage = Stage.REPLACE
+    return Round(
+        UNNUMBERED,
+        machine_name=machine_name,
+        pool_key=replacement.pool_key,
+        stage=stage,
+        replacement_name=replacement.name,
+        hook_calls=calls,
+    )
+
+
+def _stage_without_hooks(poll: Poll, replacement: Replacement, machine_name: str) -> Stage:
+    """Return the stage of a round whose machine has left, and has no `afterMachine` hooks pending."""
+    if replacement.available_at is None or replacement.departures_awaiting_hooks:
+        open_round = find_open_round(poll, machine_name)
+        if open_round and open_round.stage is Stage.FINISH:
+            return Stage.AVAILABLE  # its hooks are done, so the round moves on to waiting for the successor
+        return Stage.REPLACE
+    return Stage.SOAK if any(replacement_soak_waits(poll, replacement)) else Stage.CHECK
+
+
+def _rounds_for_removals(poll: Poll, step_scope: Scope) -> Iterator[Round]:
+    """Yield the rounds of the upcoming removals.
+
+    The `beforeMachine` hooks run for one machine at a time. They wait until any `afterMachine` hooks that are due have
+    finished. They do not start if the machine can already be removed, or if they have been repeated too often.
+    """
+    is_prepare_stage_free = not any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll))
+    for pool_plan, removal in _removals_of_step(poll, step_scope):
+        pool_key = pool_key_of(pool_plan.pool)
+        for machine in machines_with_data(removal):
+            if removal in pool_plan.allowed_removals:
+                yield Round(UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.REPLACE)
+                continue
+
+            is_next = is_prepare_stage_free and _awaits_only_hooks(pool_plan, removal)
+            if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
+                is_prepare_stage_free = False  # reserved for this machine, even if its hooks do not start
+                if _should_start_hooks(poll, machine.name):
+                    yield Round(
+                        UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.PREPARE, hook_calls=calls
+                    )
+
+
+def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:
+    """Return whether hooks are all that delays the removal. A wait refers to a removal by its machines' names."""
+    return {wait.rule for wait in pool_plan.waits if wait.delayed_machines_text == removal.key} == {"hook"}
+
+
+def _should_start_hooks(poll: Poll, machine_name: str) -> bool:
+    preparation = poll.run_state.preparations.get(machine_name)
+    if preparation is not None and preparation.is_exhausted:
+        return False
+    return not is_removable_now(poll, machine_name)
+
+
+def _removals_of_step(poll: Poll, step_scope: Scope) -> list[tuple[PoolGatePlan, Removal]]:
+    """Return the removals for which this step runs the hooks, those of unavailable machines first."""
+    unavailable_removals = []
+    other_removals = []
+    for pool_plan in plan(poll):
+        for removal in pool_plan.removals:
+            if not is_in_step(poll, step_scope, pool_plan.pool, removal):
+                continue
+            if removal.takes_only_unavailable:
+                unavailable_removals.append((pool_plan, removal))
+            else:
+                other_removals.append((pool_plan, removal))
+    return unavailable_removals + other_removals

@@ -3,9 +3,6 @@
 The main document has the sections `machine` and `cluster`. Newer versions of Talos move settings from there into
 documents of their own: `machine.network.hostname`, for example, into a HostnameConfig. Such a document can be
 generated, so raising `talosVersion` can break a patch that has always worked.
-
-`successor` has the objects that shape a pool's next machine. `rendering` is its configuration after all patches, with
-the documents keyed by (kind, name). Rules that need the final values apply only if `rendering.is_exact`.
 """
 
 import re

@@ -25,20 +25,19 @@ from typing import TypeVar
 
 from guards.shared.located import YamlNode
 
-Documents = Mapping[tuple[str, str], YamlNode]
-"""The documents of a configuration by kind and name."""
-MAIN_DOCUMENT = "", ""
-"""The key of the main document, which has neither a kind nor a name."""
-UNNAMED = ""
-"""The name in the key of a document that has only a kind, such as the HostnameConfig."""
+Documents = Mapping[tuple[str, str], YamlNode]  # by kind and name
+MAIN_DOCUMENT = "", ""  # the key of the main document, which has neither
+UNNAMED = ""  # the name of a document that has only a kind, such as the HostnameConfig
 
 _Key = TypeVar("_Key")
 
-_SECTION_DEPTH = 2
-"""The number of keys in the path of a section, such as `/machine/install`."""
+_SECTION_DEPTH = 2  # the keys in the path of a section, such as `/machine/install`
 _KEYS_READ_BY_RULES = ("image", "registries", "files")
-_MAX_INDEX_DIGITS = 9
-"""No real list needs more, and `int` raises an error for a very long number."""
+_MAX_INDEX_DIGITS = 9  # no real list needs more, and `int` raises an error for a very long number
+
+
+class UnpredictablePatch(Exception):
+    """The result of a patch depends on generated values, or the patch is malformed."""
 
 
 def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
@@ -50,7 +49,7 @@ def apply_talos_patch(documents: Documents, patch: YamlNode) -> Documents:
         for operation in patch.items():
             if document is None:
                 document = YamlNode({}, patch.place)
-            document = apply_operation(document, operation)
+            document = _apply_operation(document, operation)
     elif isinstance(patch.value, dict):
         document = _merge(document, patch)
     else:
@@ -111,11 +110,7 @@ def _set_or_delete(entries: dict[_Key, YamlNode], key: _Key, value: YamlNode | N
         entries[key] = value
 
 
-class UnpredictablePatch(Exception):
-    """The result of a patch depends on generated values, or the patch is malformed."""
-
-
-def apply_operation(document: YamlNode, operation: YamlNode) -> YamlNode:
+def _apply_operation(document: YamlNode, operation: YamlNode) -> YamlNode:
     """Apply one JSON6902 operation. Raises UnpredictablePatch."""
     verb = operation.text("op")
     if verb == "test":

@@ -15,18 +15,14 @@ from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 JSON6902_VERBS = ("add", "replace", "remove", "move", "copy", "test")
-"""The operations of a JSON6902 patch."""
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 """The top-level keys of the main document. All other documents have apiVersion and kind."""
 _ROOT_PATHS = ("", "/", "/machine", "/cluster")
 _REMOVES_CONFIG_TEXT = "removes the generated configuration, so no machine could boot"
-_PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
-"""A short camelCase word, like Talos' own keys. Any other text may be a secret."""
+_PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")  # like Talos' own keys; any other text may be a secret
 
 
 class PatchFault(NamedTuple):
-    """A faulty value of a patch."""
-
     node: YamlNode
     description: str
 

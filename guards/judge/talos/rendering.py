@@ -30,22 +30,17 @@ DATA_FIELD = "data"
 HOSTNAME_PATCH = "hostname.source"
 NETWORK_PATCH = "the Cluster's clusterNetwork"
 PATCH_LISTS = ("configPatches", "strategicPatches")
-_DUMMY_HOSTNAME = "machine"
-"""Stands for the name of the next machine, which is not known yet."""
+_DUMMY_HOSTNAME = "machine"  # stands for the name of the next machine, which is not known yet
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Patch:
     """One patch of a configuration, with the object that contains it and its place in that object."""
 
-    config_object: ConfigObject
-    """The object that contains the patch: the pool's Talos configuration, a ServerClass or a Server."""
-    name: str
-    """Such as `strategicPatches[1]`."""
-    node: YamlNode
-    """The YAML value in that object, for its file and line."""
-    text: str
-    """What talosctl is given. It can contain secrets."""
+    config_object: ConfigObject  # the pool's Talos configuration, a ServerClass or a Server
+    name: str  # such as `strategicPatches[1]`
+    node: YamlNode  # for its file and line
+    text: str  # what talosctl is given; it can contain secrets
     documents: tuple[YamlNode, ...] = ()
     parse_error: InvalidPatchYaml | None = None
 
@@ -75,15 +70,11 @@ class PatchStep:
 class RenderedConfig:
     """The known part of a machine's Talos configuration, with the history of its patches."""
 
-    target_talos_version: MinorVersion | None
-    """The Talos version that the configuration is generated for. None if it is not generated, or that is unknown."""
-    documents: Documents
-    """What the patches set, and the few generated values that rules depend on."""
+    target_talos_version: MinorVersion | None  # what it is generated for; None if it is not, or that is unknown
+    documents: Documents  # what the patches set, and the few generated values that rules depend on
     patch_steps: tuple[PatchStep, ...] = ()
-    is_exact: bool = True
-    """False if a patch could not be followed, so that `documents` may be wrong."""
-    server: ConfigObject | None = None
-    """The Server whose patches `render_per_server` has added."""
+    is_exact: bool = True  # False if a patch could not be followed, so that `documents` may be wrong
+    server: ConfigObject | None = None  # the Server whose patches `render_per_server` has added
 
     @property
     def main_document(self) -> YamlNode:
@@ -139,13 +130,13 @@ def _render(successor: Successor) -> RenderedConfig:
     if config and is_generated(config):
         talos_version = resolve_talos_version(successor, config)
 
-    rendering = RenderedConfig(talos_version, generated_documents(talos_version))
+    rendering = RenderedConfig(talos_version, _generated_documents(talos_version))
     if config:
-        rendering = rendering.with_patches(provider_patches(successor, config, talos_version))
+        rendering = rendering.with_patches(_provider_patches(successor, config, talos_version))
     if successor.server_class:
-        rendering = rendering.with_patches(read_patches(successor, successor.server_class))
+        rendering = rendering.with_patches(_read_patches(successor, successor.server_class))
     if successor.assumed_server:
-        rendering = rendering.with_patches(read_patches(successor, successor.assumed_server))
+        rendering = rendering.with_patches(_read_patches(successor, successor.assumed_server))
     return rendering
 
 
@@ -153,7 +144,7 @@ def _render_on_servers(successor: Successor) -> list[RenderedConfig]:
     base = render_config(successor)
     renderings = []
     for server in successor.candidate_servers or ():
-        rendering = base.with_patches(read_patches(successor, server))
+        rendering = base.with_patches(_read_patches(successor, server))
         renderings.append(replace(rendering, server=server))
     return renderings
 
@@ -213,7 +204,7 @@ def talosctl_version(successor: Successor) -> MinorVersion | None:
         return None
 
 
-def generated_documents(talos_version: MinorVersion | None) -> Documents:
+def _generated_documents(talos_version: MinorVersion | None) -> Documents:
     """Return the few generated values that patches can conflict with, for this Talos version."""
     if talos_version is None:
         return {}
@@ -229,7 +220,9 @@ def generated_documents(talos_version: MinorVersion | None) -> Documents:
     }
 
 
-def provider_patches(successor: Successor, config: ConfigObject, talos_version: MinorVersion | None) -> Iterator[Patch]:
+def _provider_patches(
+    successor: Successor, config: ConfigObject, talos_version: MinorVersion | None
+) -> Iterator[Patch]:
     """Yield the pool's patches and what the provider sets itself, in the order in which it applies them."""
     if is_generated(config):
         if subnets := _subnets(successor):
@@ -239,15 +232,15 @@ def provider_patches(successor: Successor, config: ConfigObject, talos_version: 
 
     source = config.spec.at("hostname", "source")
     if talos_version is None or source is None or not source.text():
-        yield from read_patches(successor, config)
+        yield from _read_patches(successor, config)
     elif declared_talos_version(successor) and talos_version >= HOSTNAME_CONFIG_SINCE:
         # The provider uses a HostnameConfig only if talosVersion is set, even if its default is new enough.
-        yield from read_patches(successor, config)
+        yield from _read_patches(successor, config)
         document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": _DUMMY_HOSTNAME}
         yield _implied_patch(config, HOSTNAME_PATCH, source, document)
     else:
         yield _implied_patch(config, HOSTNAME_PATCH, source, {"machine": {"network": {"hostname": _DUMMY_HOSTNAME}}})
-        yield from read_patches(successor, config)
+        yield from _read_patches(successor, config)
 
 
 def _implied_patch(config: ConfigObject, name: str, node: YamlNode, content: dict[str, Any]) -> Patch:
@@ -266,7 +259,7 @@ def _subnets(successor: Successor) -> dict[str, list[str]]:
     return subnets
 
 
-def read_patches(successor: Successor, config_object: ConfigObject) -> Iterator[Patch]:
+def _read_patches(successor: Successor, config_object: ConfigObject) -> Iterator[Patch]:
     """Yield an object's JSON6902 patches and then its strategic patches."""
     for index, entry in enumerate(config_object.spec.items("configPatches")):
         yield _json6902_patch(config_object, f"configPatches[{index}]", entry)

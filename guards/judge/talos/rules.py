@@ -12,8 +12,6 @@ from collections.abc import Iterator
 from guards.judge.findings import Rule, RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos import checks, conflicts, files, installer, readers
-from guards.judge.talos.checks import wrong_machine_type
-from guards.judge.talos.installer import no_install_disk
 from guards.judge.talos.rendering import RenderedConfig
 from guards.judge.talos.reporting import SIDERO_TEMPLATE, RenderingCheck, for_each_server
 from guards.judge.talos.validation import validate_with_talosctl
@@ -21,7 +19,7 @@ from guards.judge.talos.validation import validate_with_talosctl
 _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
     checks.unusable_spec,
     checks.malformed_patch,
-    wrong_machine_type,
+    checks.wrong_machine_type,
     conflicts.json6902_on_several_documents,
     conflicts.conflicting_documents,
     conflicts.hostname_beside_auto,
@@ -89,7 +87,7 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[RuleFinding]:
 
 
 _PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN_CHECKS, rejected_by_talosctl)]
-_PER_POOL = [no_install_disk, unseen_sidero_patches]
+_PER_POOL = [installer.no_install_disk, unseen_sidero_patches]
 RULES = tuple(
     Rule(find, precondition_id="talos-config", verify_id="talos-patch") for find in (*_PER_SERVER, *_PER_POOL)
 )

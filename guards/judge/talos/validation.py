@@ -42,9 +42,22 @@ _BASE_INDEX = -1
 
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
-_UNKNOWN_VERSION: MinorVersion = (0, 0)
-"""Compares as older than every real version."""
+_UNKNOWN_VERSION: MinorVersion = (0, 0)  # compares as older than every real version
 TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
+
+
+@dataclass(frozen=True, slots=True)
+class TalosctlVerdict:
+    """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
+
+    talosctl_version: str
+    patch_index: int = _BASE_INDEX  # of the rejected patch
+    cause: str = ""  # empty if the configuration is valid
+    may_need_newer_talos: bool = False  # whether a newer talosctl might accept what this one has rejected
+
+    @property
+    def is_rejected(self) -> bool:
+        return bool(self.cause)
 
 
 def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
@@ -66,7 +79,7 @@ def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> I
 def _validate_patches(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     patches = _patches_to_apply(rendering)
     # The base is wrapped as a patch, so that it is blanked and reported in the same way.
-    base = build_base(successor, config, rendering)
+    base = _build_base(successor, config, rendering)
     base_node = config.spec.at(DATA_FIELD) or config.spec
     base_patch = Patch(config, DATA_FIELD, node=base_node, text=base.config_text)
     base_and_patches = [base_patch, *patches]
@@ -77,15 +90,15 @@ def _validate_patches(successor: Successor, config: ConfigObject, rendering: Ren
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, unchecked_subject)
 
     try:
-        verdict = get_verdict(successor, base, original_texts, blanked_texts)
+        verdict = _get_verdict(successor, base, original_texts, blanked_texts)
     except TalosctlUnavailable as error:
         yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
     if verdict.is_rejected:
         rejected_patch = base_patch if verdict.patch_index == _BASE_INDEX else patches[verdict.patch_index]
-        yield rejection_finding(successor, rendering, rejected_patch, verdict)
+        yield _rejection_finding(successor, rendering, rejected_patch, verdict)
     else:
-        yield from note_older_provider(successor, config, patches, verdict)
+        yield from _note_older_provider(successor, config, patches, verdict)
 
 
 def _blanked_text(successor: Successor, patch: Patch) -> str:
@@ -127,24 +140,7 @@ def _patch_sets_to_validate(successor: Successor) -> list[tuple[str, ...]]:
     return list(distinct_sets)[:MAX_SERVER_PATCH_SETS]
 
 
-@dataclass(frozen=True, slots=True)
-class TalosctlVerdict:
-    """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
-
-    talosctl_version: str
-    patch_index: int = _BASE_INDEX
-    """The index of the rejected patch, or `_BASE_INDEX` for the base."""
-    cause: str = ""
-    """Empty if the configuration is valid."""
-    may_need_newer_talos: bool = False
-    """Whether a newer talosctl might accept what this one has rejected."""
-
-    @property
-    def is_rejected(self) -> bool:
-        return bool(self.cause)
-
-
-def build_base(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> BaseConfig:
+def _build_base(successor: Successor, config: ConfigObject, rendering: RenderedConfig) -> BaseConfig:
     """Describe the configuration to which talosctl applies the patches."""
     version = successor.version.text()
     return BaseConfig(
@@ -156,7 +152,7 @@ def build_base(successor: Successor, config: ConfigObject, rendering: RenderedCo
     )
 
 
-def get_verdict(
+def _get_verdict(
     successor: Successor, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> TalosctlVerdict:
     """Return talosctl's verdict, running it only once for each combination of a base and patches.
@@ -181,15 +177,10 @@ def _ask_talosctl(
     if rejection is None:
         return TalosctlVerdict(talosctl.version)
     safe_cause = describe_rejection(rejection.message, talosctl.knows_all_keys, originals)
-    return TalosctlVerdict(
-        talosctl_version=talosctl.version,
-        patch_index=rejection.patch_index,
-        cause=safe_cause,
-        may_need_newer_talos=rejection.may_need_newer_talos,
-    )
+    return TalosctlVerdict(talosctl.version, rejection.patch_index, safe_cause, rejection.may_need_newer_talos)
 
 
-def rejection_finding(
+def _rejection_finding(
     successor: Successor, rendering: RenderedConfig, patch: Patch, verdict: TalosctlVerdict
 ) -> RuleFinding:
     """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
@@ -245,7 +236,7 @@ def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch
     return newest
 
 
-def note_older_provider(
+def _note_older_provider(
     successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: TalosctlVerdict
 ) -> Iterator[RuleFinding]:
     """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""

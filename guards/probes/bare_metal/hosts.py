@@ -3,8 +3,6 @@
 Without a spare, a successor needs the host that its predecessor releases. That host must match the pool's new template,
 and the provider must be able to power-cycle it. The modules `sidero` and `metal3` read their provider's hosts into an
 `Inventory`, from which `host_outcomes` decides.
-
-`check_hosts` is called once for each pool. `context.read_once` and `context.cached` share results between those calls.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -25,8 +23,7 @@ from guards.probes.context import ProbeContext
 from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from guards.shared.messages.text import printable
 
-_Provider = tuple[str, str]
-"""An infrastructure provider, identified by the API group and kind of its machine templates."""
+_Provider = tuple[str, str]  # the API group and kind of an infrastructure provider's machine templates
 
 _MAX_REASON_CHARS = 400
 _FIND_SIDERO_COMMAND = f"kubectl get endpointslices -A -l {BOOT_SERVICE_SELECTOR}"
@@ -35,7 +32,6 @@ INVENTORY_READERS: dict[_Provider, Callable[[ProbeContext, Mapping[Pool, Object]
     _SIDERO: sidero.read_inventory,
     (INFRA_GROUP, "Metal3MachineTemplate"): metal3.read_inventory,
 }
-"""The function that reads each provider's bare-metal hosts, by the group and kind of its machine template."""
 
 
 def check_hosts(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
@@ -56,13 +52,8 @@ def check_hosts(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutco
 
 
 def _host_match_skipped(pool: Pool, reason: str) -> PreconditionOutcome:
-    return PreconditionOutcome(
-        rule="host-match",
-        status=Status.SKIPPED,
-        pool_reference=pool.reference,
-        object_name=pool.name,
-        message=printable(reason, _MAX_REASON_CHARS),
-    )
+    message = printable(reason, _MAX_REASON_CHARS)
+    return PreconditionOutcome("host-match", Status.SKIPPED, pool.reference, pool.name, message)
 
 
 def _check_against_inventory(context: ProbeContext, pool: Pool, provider: _Provider) -> Iterator[PreconditionOutcome]:
@@ -100,16 +91,8 @@ def _report_uncontacted_hosts(context: ProbeContext, pool: Pool, inventory: Inve
         return
     machine_names = {machine.name for machine in context.snapshot.machines_in_pool(pool)}
     if any(host.needs_reboot_to_wipe and host.machine_name in machine_names for host in inventory.hosts):
-        unchecked_question = (
-            "whether the hosts without a BMC answer, which a run or `capi-rollout drill` checks from its pod"
-        )
-        yield PreconditionOutcome(
-            rule="host-power",
-            status=Status.SKIPPED,
-            pool_reference=pool.reference,
-            object_name=pool.name,
-            message=unchecked_question,
-        )
+        message = "whether the hosts without a BMC answer, which a run or `capi-rollout drill` checks from its pod"
+        yield PreconditionOutcome("host-power", Status.SKIPPED, pool.reference, pool.name, message)
 
 
 def _check_sidero_running(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
@@ -119,28 +102,14 @@ def _check_sidero_running(context: ProbeContext, pool: Pool) -> Iterator[Precond
     except Forbidden:  # the Roles of an earlier export lack this right
         reason = "whether Sidero is running, because its EndpointSlices may not be listed"
         remedy = safe_remedy("export and apply the Roles")
-        yield PreconditionOutcome(
-            rule="host-provider",
-            status=Status.SKIPPED,
-            pool_reference=pool.reference,
-            object_name="sidero",
-            message=reason,
-            remedies=(remedy,),
-        )
+        yield PreconditionOutcome("host-provider", Status.SKIPPED, pool.reference, "sidero", reason, remedies=(remedy,))
         return
 
     has_boot_service = ready_nodes is not None
     if has_boot_service and not ready_nodes:
         reason = "Sidero's controller has no ready pod, so no host can be wiped or installed"
         remedy = inspection_remedy("find Sidero's namespace, and bring its controller back", _FIND_SIDERO_COMMAND)
-        yield PreconditionOutcome(
-            rule="host-provider",
-            status=Status.FAILED,
-            pool_reference=pool.reference,
-            object_name="sidero",
-            message=reason,
-            remedies=(remedy,),
-        )
+        yield PreconditionOutcome("host-provider", Status.FAILED, pool.reference, "sidero", reason, remedies=(remedy,))
 
 
 def _find_template(context: ProbeContext, pool: Pool) -> Object | None:

@@ -41,8 +41,7 @@ _MAX_REASON_CHARS = 60
 _PAUSED = "baremetalhost.metal3.io/paused"
 _DETACHED = "baremetalhost.metal3.io/detached"
 _EXCLUDING_ANNOTATIONS = (_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
-_PAUSED_WITH_CLUSTER = _PAUSED, "metal3.io/capm3"
-"""The annotation key and value that Metal3 sets on a BareMetalHost for as long as the Cluster is paused."""
+_PAUSED_WITH_CLUSTER = _PAUSED, "metal3.io/capm3"  # what Metal3 sets on a BareMetalHost while the Cluster is paused
 _UNCLAIMED_HOST_STATES = {
     "available": HostState.FREE,
     "ready": HostState.FREE,
@@ -55,6 +54,23 @@ _MAX_LABEL_CHARS = 63  # the longest value of a Kubernetes label
 _MAX_TERM_CHARS = 200
 
 _REUSE_LABEL = f"{INFRA_GROUP}/node-reuse"
+
+
+@dataclass(frozen=True, slots=True)
+class _Candidate:
+    """The properties of a BareMetalHost that determine which machines may use it once it is free."""
+
+    labels: Mapping[str, str]
+    reserved_for: str  # the value of the node-reuse label, such as `md-NAME`; empty if any pool may take it
+    excluded: HostProblem | None
+
+
+class _SelectorTerm(NamedTuple):
+    """One requirement of a `hostSelector`, such as `rack in a,b`."""
+
+    label: str
+    operator: str
+    values: tuple[str, ...]
 
 
 def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> Inventory:
@@ -83,16 +99,6 @@ def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> I
     pending_claims = _pending_claims(hostless_machines, candidates, namespace)
 
     return Inventory(tuple(hosts), tuple(pending_claims), _match_templates(templates, candidates))
-
-
-@dataclass(frozen=True, slots=True)
-class _Candidate:
-    """The properties of a BareMetalHost that determine which machines may use it once it is free."""
-
-    labels: Mapping[str, str]
-    reserved_for: str
-    """The value of the node-reuse label, such as `md-NAME`. Empty if any pool may take the host."""
-    excluded: HostProblem | None
 
 
 def _match_templates(
@@ -126,6 +132,11 @@ def _describe_host(name: str, host_object: Object, holder: Object, namespace: st
         machine_name=owner_machine_name(holder, namespace),
         power_problem=_power_problem(host_object),
     )
+
+
+def _describe_candidate(host: Object, reservation_on_release: str) -> _Candidate:
+    reserved_for = reservation_on_release or get_label(host, _REUSE_LABEL) or ""
+    return _Candidate(get_metadata_map(host, "labels"), reserved_for, _exclusion_reason(host))
 
 
 def _find_holder(host: Object, machines: Mapping[str, Object], namespace: str) -> Object:
@@ -190,19 +201,6 @@ def _power_problem(host: Object) -> HostProblem | None:
     return None
 
 
-class _SelectorTerm(NamedTuple):
-    """One requirement of a `hostSelector`, such as `rack in a,b`."""
-
-    label: str
-    operator: str
-    values: tuple[str, ...]
-
-
-def _describe_candidate(host: Object, reservation_on_release: str) -> _Candidate:
-    reserved_for = reservation_on_release or get_label(host, _REUSE_LABEL) or ""
-    return _Candidate(get_metadata_map(host, "labels"), reserved_for, _exclusion_reason(host))
-
-
 def _find_unusable_hosts(
     spec: Object, reuse_label: str, candidates: Mapping[str, _Candidate]
 ) -> dict[str, HostProblem]:
@@ -221,9 +219,8 @@ def _find_unusable_hosts(
             problems_by_host[name] = host.excluded
         elif host.reserved_for and host.reserved_for != reuse_label:
             cause = f"is reserved for {printable(host.reserved_for, _MAX_LABEL_CHARS)}"
-            problems_by_host[name] = HostProblem(
-                cause, f"remove the label {_REUSE_LABEL}, and any consumerRef of kind Cluster"
-            )
+            fix = f"remove the label {_REUSE_LABEL}, and any consumerRef of kind Cluster"
+            problems_by_host[name] = HostProblem(cause, fix)
         elif unmet is not None:
             cause = f"does not match the hostSelector of the new template ({printable(unmet, _MAX_TERM_CHARS)})"
             problems_by_host[name] = HostProblem(cause, "correct the selector in git or the host's labels")

@@ -7,7 +7,6 @@ one of its addresses reports the host's own UUID.
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import NamedTuple
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.core.model import Machine
@@ -18,13 +17,6 @@ from guards.probes.context import ProbeContext
 from guards.shared.naming import talosconfig_key
 from guards.shared.values import TalosInstallation
 from guards.talos.ports import BadCredential, NoCredential, TalosHosts
-
-
-class _Identification(NamedTuple):
-    """The result of contacting hosts. Each host has either an installation or a problem."""
-
-    installations_by_machine: dict[str, TalosInstallation]
-    problems_by_host: dict[str, HostProblem]
 
 
 def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inventory:
@@ -43,9 +35,7 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     talos = context.tools.hosts
     problems: dict[str, HostProblem] = {}
     if talos is not None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
-        identification = _identify_hosts(context, talos, to_reboot, addresses)
-        context.talos_installations.update(identification.installations_by_machine)
-        problems = identification.problems_by_host
+        problems = _identify_hosts(context, talos, to_reboot, addresses)
 
     hosts = []
     for host in inventory.hosts:
@@ -73,12 +63,12 @@ def _outdated_machines_by_name(context: ProbeContext, inventory: Inventory) -> d
 
 def _identify_hosts(
     context: ProbeContext, talos: TalosHosts, hosts: list[Host], addresses: dict[str, tuple[str, ...]]
-) -> _Identification:
-    """Contact each host at its addresses, unless the run's credential is unusable."""
+) -> dict[str, HostProblem]:
+    """Contact each host at its addresses. Add its installation to the context, or else return its problem by name."""
     if credential_error := _credential_problem(talos, context):
         cause = f"has no power management, and the run cannot reboot it ({credential_error})"
         problem = HostProblem(cause, "store a Talos credential (docs/hosts.md#the-credential)")
-        return _Identification(installations_by_machine={}, problems_by_host={host.name: problem for host in hosts})
+        return {host.name: problem for host in hosts}
 
     installations = {}
     problems = {}
@@ -89,7 +79,8 @@ def _identify_hosts(
             installations[host.machine_name] = answer
         else:
             problems[host.name] = answer
-    return _Identification(installations, problems)
+    context.talos_installations.update(installations)
+    return problems
 
 
 def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:

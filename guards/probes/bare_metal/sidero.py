@@ -31,6 +31,18 @@ _ClassMembers = Mapping[str, frozenset[str] | None]
 """The names of the Servers in each ServerClass, or None for a class that Sidero has not reconciled yet."""
 
 
+@dataclass(frozen=True, slots=True)
+class Server:
+    """The state of a Sidero Server that the host checks need. It omits the spec, which can hold the BMC password."""
+
+    clean: bool  # wiped, and not in use
+    cordoned: bool
+    exclusion: HostProblem | None  # why no machine can use it
+    power_problem: HostProblem | None  # why Sidero may be unable to power-cycle it for its wipe
+    needs_reboot: bool  # it has no power management, so a run or an operator must reboot it
+    addresses: tuple[str, ...]
+
+
 def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> Inventory:
     """Return all Sidero Servers, the machines waiting for one, and which Servers each pool accepts.
 
@@ -56,22 +68,6 @@ def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> I
     for pool, template in templates.items():
         matches[pool.reference] = _match_pool_template(get_dict(template, "spec", "template", "spec"), servers, classes)
     return Inventory(tuple(hosts), tuple(pending_claims), matches)
-
-
-@dataclass(frozen=True, slots=True)
-class Server:
-    """The state of a Sidero Server that the host checks need. It omits the spec, which can hold the BMC password."""
-
-    clean: bool
-    """Whether the Server is wiped and not in use."""
-    cordoned: bool
-    exclusion: HostProblem | None
-    """The reason why no machine can use this Server, or None."""
-    power_problem: HostProblem | None
-    """The reason why Sidero may be unable to power-cycle this Server for its wipe, or None."""
-    needs_reboot: bool
-    """Whether the Server has no power management, so that a run or an operator must reboot it."""
-    addresses: tuple[str, ...]
 
 
 def _build_hosts(

@@ -11,7 +11,7 @@ Each delivery is recorded in the Cluster's Lease, so that the step does not repe
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from guards.core.checkpoint import with_history
 from guards.core.lease_state import LeaseState
@@ -69,7 +69,7 @@ class ClusterPass:
         self.clock = clock
         self.backstop = backstop
         self.services = services
-        self._sender = _NoticeSender(api, services.find_receiver)
+        self._receiver_errors: dict[str, str] = {}  # of the receivers that have failed in this pass, by their Secret
         self._health_checks: dict[str, list[ParsedHealthCheck]] = {}  # a cache that the Clusters share
 
     def visit_all(self) -> Iterator[BackstopReport]:
@@ -124,21 +124,16 @@ class ClusterPass:
             yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
             record = record_backstop_pass(poll, record)
-            idle_cluster = _IdleCluster(
-                api=self.api,
-                sender=self._sender,
-                backstop=self.backstop,
-                settings=settings,
-                poll=poll,
-                lease_state=lease_state,
-                stored_record=stored_record,
-            )
-            may_start = name not in self.backstop.skip_clusters and not holder
-            yield idle_cluster.start_or_notify(record, may_start=may_start)
+            # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
+            if self._replace_record(parameters, stored_record, record):
+                may_start = name not in self.backstop.skip_clusters and not holder
+                yield self._start_or_notify(poll, record, lease_state, settings, may_start=may_start)
+            else:
+                yield BackstopReport("a run or a stop came during this pass")
 
         for finding in self.services.find_expiring_credentials(poll):
             notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(finding,))
-            yield self._sender.send_if_due(poll, record, notice)
+            yield self._send_if_due(poll, record, notice)
 
     def _notify_if_stalled(
         self, poll: Poll, record: RequestRecord, runs: list[UnfinishedRun], lease_state: LeaseState
@@ -147,30 +142,69 @@ class ClusterPass:
         if runs:
             notice = notices.stalled_run_notice(poll, runs, lease_state, record)
             if notice:
-                return self._sender.send_if_due(poll, record, notice)
+                return self._send_if_due(poll, record, notice)
         return BackstopReport("has a run")
 
+    def _start_or_notify(
+        self,
+        poll: Poll,
+        record: RequestRecord,
+        lease_state: LeaseState,
+        settings: Mapping[str, str],
+        *,
+        may_start: bool,
+    ) -> BackstopReport:
+        """Handle a Cluster without a run. If work is waiting, start a run for it, or else notify an operator."""
+        if record.waiting_since is None:
+            return BackstopReport("has nothing to do")
+        if may_start and (run_name := self._start_run(poll, record, lease_state, settings)):
+            return BackstopReport(f"started {run_name}", is_noteworthy=True)
 
-@dataclass
-class _NoticeSender:
-    """Sends the notices of one pass over all Clusters."""
+        cluster = poll.snapshot.cluster
+        has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
+        notice = notices.waiting_work_notice(poll, record, lease_state, has_trigger=has_trigger)
+        if notice:
+            return self._send_if_due(poll, record, notice)
+        return BackstopReport("has just changed")
 
-    api: ManagementCluster
-    find_receiver: Callable[[Parameters], Receiver | None]
-    _receiver_errors: dict[str, str] = field(default_factory=dict)
-    """The error of each receiver that has failed in this pass, by the name of its Secret.
+    def _start_run(
+        self, poll: Poll, record: RequestRecord, lease_state: LeaseState, settings: Mapping[str, str]
+    ) -> str:
+        """Create the run that has been asked for, if its preflight would pass. Return its name, or else ""."""
+        arguments = arguments_of_next_run(poll, record, lease_state, self.backstop.starts)
+        if arguments is None:
+            return ""
+        snapshot = poll.snapshot
+        run_poll = build_first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
+        if preflight(run_poll, lease_state, newer_run=None, holder=None).decision is not Decision.ROLL:
+            return ""
 
-    Such a receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
-    """
+        name = next_run_name(snapshot, record, run_poll.parameters)
+        namespace = self.backstop.workflow_namespace
+        target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
+        body = build_run_workflow({"name": name}, namespace, target | arguments, self.backstop.instance_id)
+        body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
+        with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
+            self.api.create(WORKFLOW, namespace, body)
+        self._replace_record(poll.parameters, record, replace(record, pending_run_name=name))
+        return name
 
-    def send_if_due(self, poll: Poll, record: RequestRecord, notice: BackstopNotice) -> BackstopReport:
+    def _replace_record(self, parameters: Parameters, before: RequestRecord, after: RequestRecord) -> bool:
+        """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
+
+        def swap_if_unchanged(stored: RequestRecord) -> RequestRecord:
+            return after if stored == before else stored
+
+        return update_request_record(self.api, parameters, swap_if_unchanged) == after
+
+    def _send_if_due(self, poll: Poll, record: RequestRecord, notice: BackstopNotice) -> BackstopReport:
         """Send a notice to the Cluster's receiver if it is due, record the delivery, and return the log line."""
         parameters = poll.parameters
         now = poll.snapshot.server_time
         report = BackstopReport(sentences.format_findings(notice.findings), is_noteworthy=True)
         if not notices.is_notice_due(notice, record, now):
             return report
-        receiver = self.find_receiver(parameters)
+        receiver = self.services.find_receiver(parameters)
         if receiver is None:
             return replace(report, has_unsent_alert=not notice.is_deliberate)
 
@@ -180,76 +214,13 @@ class _NoticeSender:
         key = f"{notice.topic} {notice.causes} {record.waiting_since} {last_sent_at} {now:%F}"
         message = backstop_message(poll, run_name, key, notice.findings, is_urgent=not notice.is_deliberate)
 
-        problem = self._receiver_errors.get(parameters.notify_secret)
-        if not problem:
-            problem = receiver.send(message)
+        # A failed receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
+        problem = self._receiver_errors.get(parameters.notify_secret) or receiver.send(message)
         if problem:
             self._receiver_errors[parameters.notify_secret] = problem
             return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
         update_request_record(self.api, parameters, lambda stored: notices.with_delivery(stored, notice, now))
         return report
-
-
-@dataclass(frozen=True, kw_only=True)
-class _IdleCluster:
-    """A Cluster without a run, as the backstop has just read it."""
-
-    api: ManagementCluster
-    sender: _NoticeSender
-    backstop: BackstopParameters
-    settings: Mapping[str, str]
-    """The parameters that a run for this Cluster gets if it is submitted without arguments."""
-    poll: Poll
-    lease_state: LeaseState
-    stored_record: RequestRecord
-
-    def start_or_notify(self, record: RequestRecord, *, may_start: bool) -> BackstopReport:
-        """Store the updated record. If work is waiting, start a run for it, or else notify an operator."""
-        # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
-        if not self._replace_record(self.stored_record, record):
-            return BackstopReport("a run or a stop came during this pass")
-        if record.waiting_since is None:
-            return BackstopReport("has nothing to do")
-        if may_start and (run_name := self._start_run(record)):
-            return BackstopReport(f"started {run_name}", is_noteworthy=True)
-
-        cluster = self.poll.snapshot.cluster
-        has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
-        notice = notices.waiting_work_notice(self.poll, record, self.lease_state, has_trigger=has_trigger)
-        if notice:
-            return self.sender.send_if_due(self.poll, record, notice)
-        return BackstopReport("has just changed")
-
-    def _start_run(self, record: RequestRecord) -> str:
-        """Create the run that has been asked for, if its preflight would pass. Return its name, or else ""."""
-        arguments = arguments_of_next_run(self.poll, record, self.lease_state, self.backstop.starts)
-        if arguments is None:
-            return ""
-
-        snapshot = self.poll.snapshot
-        namespace = self.backstop.workflow_namespace
-        run_poll = build_first_poll(snapshot, self.lease_state, read_parameters({**self.settings, **arguments}))
-        preflight_result = preflight(run_poll, self.lease_state, newer_run=None, holder=None)
-        if preflight_result.decision is not Decision.ROLL:
-            return ""
-
-        name = next_run_name(snapshot, record, run_poll.parameters)
-        target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
-        body = build_run_workflow({"name": name}, namespace, target | arguments, self.backstop.instance_id)
-        body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
-
-        with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
-            self.api.create(WORKFLOW, namespace, body)
-        self._replace_record(record, replace(record, pending_run_name=name))
-        return name
-
-    def _replace_record(self, before: RequestRecord, after: RequestRecord) -> bool:
-        """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
-
-        def swap_if_unchanged(stored: RequestRecord) -> RequestRecord:
-            return after if stored == before else stored
-
-        return update_request_record(self.api, self.poll.parameters, swap_if_unchanged) == after
 
 
 def build_first_poll(snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters) -> Poll:

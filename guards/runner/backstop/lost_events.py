@@ -37,7 +37,6 @@ class LostEventCheck:
     parameters: BackstopParameters
 
     def start_missed_runs(self) -> Iterator[BackstopReport]:
-        """Start a run for each control plane whose latest change has none, and yield what was found or done."""
         if self.parameters.control_planes == (NO_CONTROL_PLANES,):
             return
 
@@ -49,7 +48,6 @@ class LostEventCheck:
             yield from self._check_namespace(namespace, kind)
 
     def _check_namespace(self, namespace: str, kind: str) -> Iterator[BackstopReport]:
-        """Check all control planes of one kind in one namespace."""
         adapters = registry.adapters_for_kind(kind)
         if not adapters:
             problem = registry.unsupported_kind_message(kind)
@@ -100,7 +98,6 @@ class LostEventCheck:
             return error_report(str(generation), error)
 
     def _act_on_decision(self, generation: ControlPlaneGeneration, decision: StartDecision) -> BackstopReport:
-        """Create the missing run if the decision calls for it, and return the report."""
         namespace = self.parameters.workflow_namespace
         summary = f"{generation} {decision.reason}"
         if decision.need is RunNeed.UNKNOWN:
@@ -136,10 +133,7 @@ class LostEventCheck:
 
 
 def read_generation(control_plane: Object) -> ControlPlaneGeneration | Malformed:
-    """Parse a control plane's generation.
-
-    A parse error is returned instead of raised, so that the caller can go on to the other control planes.
-    """
+    """Return a parse error instead of raising it, so that the caller can go on to the other control planes."""
     try:
         kind = require_str(control_plane, "kind")
         uses_label = all(adapter.labelled for adapter in registry.adapters_for_kind(kind))

@@ -19,10 +19,8 @@ class BackstopReport:
 
     message: str
     exit: Exit = Exit.DONE
-    is_noteworthy: bool = False
-    """Whether it belongs in the status message of the pass."""
-    has_unsent_alert: bool = False
-    """Whether a person is needed, and no receiver has been told."""
+    is_noteworthy: bool = False  # whether it belongs in the status message of the pass
+    has_unsent_alert: bool = False  # whether a person is needed, and no receiver has been told
 
 
 def error_report(subject: str, error: KubeError | UnreadableLease | BadInput) -> BackstopReport:

@@ -1,4 +1,4 @@
-"""The facts about CloudNativePG from which `holds`, `rules` and `successor` decide.
+"""The facts about CloudNativePG from which `copies`, `rules` and `steps` decide.
 
 A `Cluster` here is CloudNativePG's resource, not Cluster API's. It consists of *instances*, of which one is the
 primary. Each instance is a pod with one or more claims, and has a full copy of the database.
@@ -31,18 +31,13 @@ class Cluster:
     namespace: str
     name: str
     uid: str
-    desired_instance_count: int
-    """The number of instances that the spec asks for."""
+    desired_instance_count: int  # the number of instances that the spec asks for
     is_hibernated: bool
-    has_primary_pdb: bool
-    """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
-    has_replica_pdb: bool
-    """Whether the operator keeps a PodDisruptionBudget that lets only one replica be down."""
+    has_primary_pdb: bool  # whether the operator keeps a PodDisruptionBudget that lets no primary be evicted
+    has_replica_pdb: bool  # whether the operator keeps a PodDisruptionBudget that lets only one replica be down
     primary_name: str
-    target_primary_name: str
-    """The instance that is to be primary, or `pending` during a failover."""
-    is_switchover_or_failover: bool
-    """Whether the phase is that of a switchover or failover."""
+    target_primary_name: str  # the instance that is to be primary, or `pending` during a failover
+    is_switchover_or_failover: bool  # whether the phase is that of a switchover or failover
     running_instance_names: frozenset[str]
     """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
 
@@ -75,8 +70,7 @@ class InstanceObject:
     uid: str
     resource_version: str
     is_deleting: bool
-    cluster_uid: str
-    """The UID of the Cluster that controls it."""
+    cluster_uid: str  # the UID of the Cluster that controls it
 
     def __str__(self) -> str:
         return f"{self.instance.namespace}/{self.name}"
@@ -86,12 +80,10 @@ class InstanceObject:
 class Pod:
     """The pod of a PostgreSQL instance."""
 
-    metadata: InstanceObject
-    """The pod's identity, and the instance that it is part of."""
+    metadata: InstanceObject  # the pod's identity, and the instance that it is part of
     node_name: str
     ready: bool
-    has_running_container: bool
-    """Whether a container runs. That may be only the instance manager, without PostgreSQL."""
+    has_running_container: bool  # whether a container runs; that may be only the instance manager, without PostgreSQL
     starting_since: datetime | None
     """Since when it has run without passing its startup probe. None if it has passed, or if that is unknown."""
     is_subject_to_pdb: bool
@@ -102,8 +94,7 @@ class Pod:
 class PostgresState:
     """CloudNativePG's objects in the workload cluster, as read at one moment."""
 
-    server_time: datetime
-    """The time on the clock of the workload cluster's API server."""
+    server_time: datetime  # the time on the clock of the workload cluster's API server
     clusters: tuple[Cluster, ...]
     claims: tuple[InstanceObject, ...]
     pods: Mapping[Instance, Pod]
@@ -133,7 +124,5 @@ class RecordedInstance:
     """An instance that had a volume on the machine's disks."""
 
     instance: Instance
-    claims: tuple[str, ...]
-    """The UIDs of all its claims."""
-    volumes: tuple[str, ...]
-    """The UIDs of its PersistentVolumes on that machine."""
+    claims: tuple[str, ...]  # the UIDs of all its claims
+    volumes: tuple[str, ...]  # the UIDs of its PersistentVolumes on that machine

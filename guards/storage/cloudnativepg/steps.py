@@ -31,8 +31,7 @@ from guards.storage.volumes import POD, VOLUME, Volume, read_volume
 
 _RECORD_SCHEMA = TypeAdapter(list[RecordedInstance])
 
-_POLL_SECONDS = 2
-"""The pause between two reads of the Node Leases. A kubelet renews its Lease every 10 s."""
+_POLL_SECONDS = 2  # the pause between two reads of the Node Leases; a kubelet renews its Lease every 10 s
 _MAX_POLLS = 8
 """Limits the wait for a dead Node, so that the step still has time to delete the instances of other Clusters."""
 

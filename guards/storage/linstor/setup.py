@@ -31,11 +31,9 @@ EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wa
 SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
 _SATELLITE_CONFIG = "the LinstorSatelliteConfiguration"
-_POLICY_FOR = {Disks.WIPED: "Delete", Disks.KEPT: "Retain"}
-"""The deletion policy that works without an evacuation."""
+_POLICY_FOR = {Disks.WIPED: "Delete", Disks.KEPT: "Retain"}  # the deletion policy that works without an evacuation
 
-_PoolKey = tuple[str, str]
-"""The name of a node, and the name of a storage pool on it."""
+_PoolKey = tuple[str, str]  # the name of a node, and the name of a storage pool on it
 
 
 def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:

@@ -34,7 +34,7 @@ _ALLOWS_IF_STOPPED = "allow-if-replica-is-stopped"
 def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     """Read Longhorn's state, and return what the preconditions need to know.
 
-    A volume holds a machine if it would block the drain (`drains`) or, with wiped disks, could lose data (`holds`).
+    A volume holds a machine if it would block the drain or, with wiped disks, could lose data.
     """
     state = read_state(reader, entry.namespace)
     keeps_disks = entry.disks is Disks.KEPT

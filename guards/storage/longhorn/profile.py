@@ -20,7 +20,7 @@ DRAIN_POLICY = "node-drain-policy"
 OFFLINE_REBUILDING = "offline-replica-rebuilding"
 SINGLE_REPLICA_DOCS = "docs/storage.md#a-database-on-single-replicas"
 
-# A detached volume reports nothing about its replicas. It passes here, and the module `holds` examines it.
+# A detached volume reports nothing about its replicas. It passes here, and the module `copies` examines it.
 _VOLUME_HEALTHY_CEL = (
     "object.status.robustness == 'healthy' || "
     "(object.status.state == 'detached' && object.status.robustness == 'unknown')"

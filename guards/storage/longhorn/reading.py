@@ -29,8 +29,7 @@ NODE = Kind("Node", GROUP, "nodes", (VERSION,))
 REPLICA = Kind("Replica", GROUP, "replicas", (VERSION,))
 VOLUME = Kind("Volume", GROUP, "volumes", (VERSION,))
 SETTING = Kind("Setting", GROUP, "settings", (VERSION,))
-_RENEWAL_WAIT_SECONDS = 15
-"""A kubelet renews its Lease every 10 s."""
+_RENEWAL_WAIT_SECONDS = 15  # a kubelet renews its Lease every 10 s
 
 
 def read_state(reader: Client, namespace: str) -> LonghornState:

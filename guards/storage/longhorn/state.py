@@ -90,8 +90,7 @@ class Replica:
     node_name: str
     disk_uuid: str
     healthy: bool
-    may_hold_data: bool
-    """Whether it has ever been healthy, or has failed. The data of a failed replica can be salvaged."""
+    may_hold_data: bool  # whether it has ever been healthy, or has failed; the data of a failed replica can be salvaged
     running: bool
     is_deleting: bool
 
@@ -99,25 +98,16 @@ class Replica:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volume:
     name: str
-    claim_name: str
-    """`NAMESPACE/NAME`, or empty."""
-    desired_replica_count: int
-    """The number of replicas that the spec asks for."""
-    state: str
-    """Such as `attached` or `detached`."""
+    claim_name: str  # `NAMESPACE/NAME`, or empty
+    desired_replica_count: int  # the number of replicas that the spec asks for
+    state: str  # such as `attached` or `detached`
     faulted: bool
-    is_strict_local: bool
-    """Whether it has a single replica, which must be on the Node of its workload."""
-    is_erasure_coded: bool
-    """Whether the volume is erasure-coded instead of replicated."""
-    data_engine: str
-    """The data engine, `v1` or `v2`."""
-    offline_rebuilding_mode: str
-    """`enabled` or `disabled`. With any other value, Longhorn's global setting applies."""
-    node_tags: frozenset[str]
-    """The tags that a Node needs to store a replica of this volume."""
-    disk_tags: frozenset[str]
-    """The tags that a disk needs to store a replica of this volume."""
+    is_strict_local: bool  # whether it has a single replica, which must be on the Node of its workload
+    is_erasure_coded: bool  # whether the volume is erasure-coded instead of replicated
+    data_engine: str  # the data engine, `v1` or `v2`
+    offline_rebuilding_mode: str  # `enabled` or `disabled`; with any other value, Longhorn's global setting applies
+    node_tags: frozenset[str]  # the tags that a Node needs to store a replica of this volume
+    disk_tags: frozenset[str]  # the tags that a disk needs to store a replica of this volume
     is_deleting: bool
 
     def __str__(self) -> str:
@@ -133,7 +123,6 @@ class LonghornState:
     replicas: tuple[Replica, ...]
     volumes: Mapping[str, Volume]
     kubernetes_node_names: frozenset[str]
-    """The names of the Kubernetes Nodes."""
     reporting_node_names: frozenset[str]
     """The names of the Nodes on which a manager keeps the status of the disks up to date."""
 

@@ -19,11 +19,9 @@ from guards.kube.ports import Object
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import Refused
 
-_NO_REPORT = 0
-"""The sequence number for an OSD from which the manager has no report."""
+_NO_REPORT = 0  # the sequence number for an OSD from which the manager has no report
 _MAX_POLLS = 8
-_POLL_SECONDS = 2
-"""The manager takes in the OSDs' reports every 2 to 5 seconds."""
+_POLL_SECONDS = 2  # the manager takes in the OSDs' reports every 2 to 5 seconds
 
 _DOUBTFUL_STATES = frozenset({"stale", "laggy", "inconsistent", "recovery_unfound", "backfill_unfound"})
 """The states in which even an active placement group may lack a good copy."""
@@ -34,10 +32,8 @@ class Osd:
     number: int
     uuid: str
     is_up: bool
-    has_data: bool
-    """Whether Ceph expects data on it: it is `in`, and has been up once."""
-    has_noout_flag: bool
-    """Whether it has the flag that keeps Ceph from moving its data elsewhere while it is down."""
+    has_data: bool  # whether Ceph expects data on it: it is `in`, and has been up once
+    has_noout_flag: bool  # whether it has the flag that keeps Ceph from moving its data elsewhere while it is down
 
     def __str__(self) -> str:
         return f"osd.{self.number}"
@@ -57,8 +53,7 @@ class OsdMap:
     fsid: str
     osds: tuple[Osd, ...]
     pools_by_id: Mapping[int, CephPool]
-    noout_buckets: frozenset[str]
-    """The names of the CRUSH buckets, such as hosts, that have the flag `noout`."""
+    noout_buckets: frozenset[str]  # the names of the CRUSH buckets, such as hosts, that have the flag `noout`
 
     def find_osds(self, uuids: Collection[str]) -> list[Osd]:
         """Return the OSDs that have one of these UUIDs."""
@@ -70,6 +65,18 @@ class OsdMap:
         candidates = range(len(taken) + count)  # at least `count` of these are free
         free_numbers = [number for number in candidates if number not in taken]
         return free_numbers[:count]
+
+
+@dataclass(frozen=True, slots=True)
+class PlacementGroup:
+    """A part of a pool's objects. Its name is `POOL.GROUP`, such as `2.1f`."""
+
+    name: str
+    pool_id: int
+    states: frozenset[str]
+    complete_copies_by_osd: Mapping[int, str]
+    """What each OSD that misses no object holds: a shard's ID, or the OSD's own number for a full copy."""
+    has_unfound_objects: bool
 
 
 def find_removal_risk(
@@ -127,18 +134,6 @@ def read_osd_map(toolbox: Toolbox, fsid: str) -> OsdMap:
             final=True,
         )
     return current_map
-
-
-@dataclass(frozen=True, slots=True)
-class PlacementGroup:
-    """A part of a pool's objects. Its name is `POOL.GROUP`, such as `2.1f`."""
-
-    name: str
-    pool_id: int
-    states: frozenset[str]
-    complete_copies_by_osd: Mapping[int, str]
-    """What each OSD that misses no object holds: a shard's ID, or the OSD's own number for a full copy."""
-    has_unfound_objects: bool
 
 
 def parse_osd_map(dump: Object) -> OsdMap:

@@ -35,14 +35,11 @@ class OsdDeployment:
     name: str
     uid: str
     resource_version: str
-    uuid: str
-    """The OSD's identity. Its number, and with it the Deployment's name, is reused after a purge."""
+    uuid: str  # the OSD's identity; its number, and with it the Deployment's name, is reused after a purge
     crush_host: str
-    """The CRUSH host."""
     node_selector: Mapping[str, str]
     """The labels of its Node. Empty for a portable OSD, whose volume follows it to any Node."""
-    is_pvc_backed: bool
-    """Whether the OSD stores its data on a PersistentVolumeClaim, and not directly on a disk."""
+    is_pvc_backed: bool  # whether the OSD stores its data on a PersistentVolumeClaim, and not directly on a disk
     is_running: bool
 
     def is_pinned_to(self, labels: Mapping[str, str]) -> bool:
@@ -74,15 +71,12 @@ def parse_osd_deployment(deployment: Object) -> OsdDeployment:
 class CephDaemon:
     """A pod of a monitor or an OSD."""
 
-    name: str
-    """Ceph's name of the daemon, such as `a` or `3`."""
+    name: str  # Ceph's name of the daemon, such as `a` or `3`
     node_name: str
     is_ready: bool
     has_finished: bool
-    is_pinned_to_node: bool
-    """Whether it is bound to its Node, unlike a portable OSD."""
-    public_address: str
-    """The address that it announces on the host network. Empty on the pod network."""
+    is_pinned_to_node: bool  # whether it is bound to its Node, unlike a portable OSD
+    public_address: str  # the address that it announces on the host network; empty on the pod network
     node_addresses: frozenset[str]
 
 
@@ -115,11 +109,8 @@ class CephHealth:
     """What Rook has last read from Ceph."""
 
     ceph_cluster_name: str
-    """The CephCluster's name."""
-    status: str
-    """`HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`."""
-    messages_by_code: Mapping[str, str]
-    """The message of each health code, muted or not."""
+    status: str  # `HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`
+    messages_by_code: Mapping[str, str]  # the message of each health code, muted or not
 
 
 def parse_health(cluster: Object) -> CephHealth:
@@ -142,9 +133,6 @@ def parse_storage_nodes(cluster: Object) -> frozenset[str] | None:
 class RecordedOsds:
     """What Ceph had on a machine."""
 
-    fsid: str
-    """The ID of the Ceph cluster."""
-    osds: list[str]
-    """The UUIDs of the machine's OSDs."""
-    hosts: list[str]
-    """Their CRUSH hosts."""
+    fsid: str  # the ID of the Ceph cluster
+    osds: list[str]  # the UUIDs of the machine's OSDs
+    hosts: list[str]  # their CRUSH hosts

@@ -14,8 +14,7 @@ from guards.storage.rook.objects import TOOLBOX_SELECTOR, CephDaemon, CephHealth
 class Obstacle(NamedTuple):
     """A fault in Rook's setup that holds the Nodes with OSDs."""
 
-    waiver_name: str
-    """The name by which the user can waive the hold."""
+    waiver_name: str  # the name by which the user can waive the hold
     cause: str
     remedies: tuple[Remedy, ...]
 

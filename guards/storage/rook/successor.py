@@ -25,11 +25,9 @@ class SuccessorNode:
     """The successor's Node, and what Rook's objects say about its OSDs."""
 
     namespace: str
-    node_name: str
-    """Empty after a scale-down."""
+    node_name: str  # empty after a scale-down
     labels: Mapping[str, str]
     all_osd_deployments: Sequence[OsdDeployment]
-    """The OSD Deployments of all Nodes."""
     storage_node_names: frozenset[str] | None
     """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
     are_old_osds_discarded: bool
@@ -41,42 +39,6 @@ class SuccessorNode:
 
     def kubectl_command(self, arguments: str) -> str:
         return f"kubectl -n {self.namespace} {arguments}"
-
-
-def _unlisted_node_remedies(successor: SuccessorNode) -> Iterator[Remedy]:
-    """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
-    if not successor.node_name or successor.storage_node_names is None:
-        return
-    hostname = successor.labels.get(HOSTNAME_LABEL, successor.node_name)
-    if successor.storage_node_names.isdisjoint({hostname, successor.node_name}):
-        text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
-        yield safe_remedy(text, successor.kubectl_command(f"edit {CEPH_CLUSTERS}"))
-
-
-def _prepare_log_command(successor: SuccessorNode) -> str:
-    """Return the command that shows why the successor's prepare job has skipped disks.
-
-    It searches the whole log, because the reason can be anywhere. It leaves out the jobs of other Nodes, which rightly
-    skip the disks that already have an OSD.
-    """
-    pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node_name}"
-    return (
-        f"{successor.kubectl_command(pods)} | xargs -rn1 {successor.kubectl_command('logs')} | grep -e skipping -e fail"
-    )
-
-
-def _describe_uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
-    prefixes = [osd.uuid[:_UUID_PREFIX_LENGTH] for osd in osds]
-    return f"a UUID that begins with {' or '.join(prefixes)}"
-
-
-def _join_names(deployments: Sequence[OsdDeployment]) -> str:
-    return " ".join(deployment.name for deployment in deployments)
-
-
-def _restart_operator_remedy(successor: SuccessorNode) -> Remedy:
-    restart = successor.kubectl_command("rollout restart deployment rook-ceph-operator")
-    return safe_remedy("restart Rook's operator, so that it looks at the disks again", restart)
 
 
 def measure_capacity(successor: SuccessorNode, current_map: OsdMap, recorded: RecordedOsds) -> Capacity:
@@ -201,3 +163,39 @@ def _move_osds_remedy(successor: SuccessorNode, pinned: Sequence[OsdDeployment])
     hosts = sorted({deployment.crush_host for deployment in pinned})
     remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {host}") for host in hosts)
     return safe_remedy("once the OSD is up, remove the empty CRUSH host", remove, *steps)
+
+
+def _unlisted_node_remedies(successor: SuccessorNode) -> Iterator[Remedy]:
+    """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
+    if not successor.node_name or successor.storage_node_names is None:
+        return
+    hostname = successor.labels.get(HOSTNAME_LABEL, successor.node_name)
+    if successor.storage_node_names.isdisjoint({hostname, successor.node_name}):
+        text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
+        yield safe_remedy(text, successor.kubectl_command(f"edit {CEPH_CLUSTERS}"))
+
+
+def _prepare_log_command(successor: SuccessorNode) -> str:
+    """Return the command that shows why the successor's prepare job has skipped disks.
+
+    It searches the whole log, because the reason can be anywhere. It leaves out the jobs of other Nodes, which rightly
+    skip the disks that already have an OSD.
+    """
+    pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node_name}"
+    return (
+        f"{successor.kubectl_command(pods)} | xargs -rn1 {successor.kubectl_command('logs')} | grep -e skipping -e fail"
+    )
+
+
+def _describe_uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
+    prefixes = [osd.uuid[:_UUID_PREFIX_LENGTH] for osd in osds]
+    return f"a UUID that begins with {' or '.join(prefixes)}"
+
+
+def _join_names(deployments: Sequence[OsdDeployment]) -> str:
+    return " ".join(deployment.name for deployment in deployments)
+
+
+def _restart_operator_remedy(successor: SuccessorNode) -> Remedy:
+    restart = successor.kubectl_command("rollout restart deployment rook-ceph-operator")
+    return safe_remedy("restart Rook's operator, so that it looks at the disks again", restart)

@@ -33,8 +33,7 @@ from guards.storage.unguarded.model import BoundVolume, StorageQuestion, Unguard
 from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy, VolumeSelector
 from guards.storage.volumes import VolumeSource
 
-_EVERY_POOL = ""
-"""The `pool` of a check that is not limited to one pool."""
+_EVERY_POOL = ""  # the `pool` of a check that is not limited to one pool
 
 
 class _QuestionKey(NamedTuple):
@@ -291,7 +290,7 @@ def _is_answered(backend: StorageBackend, drivers_in_use: Collection[str], polic
     # Ceph can also serve objects and other clusters, so giving up its volumes does not give up all its data.
     has_only_volumes = backend.storage_kind is not StorageKind.ROOK
     if has_only_volumes and drivers_in_use:
-        return True  # all its data is in volumes, which `decision` examines
+        return True  # all its data is in volumes, which `classify_volumes` examines
 
     for line in policy.declarations:
         if not line.driver or line.storage_class is not None:

@@ -70,13 +70,10 @@ class Replicas(Enum):
 class StorageBackend:
     """The storage behind a volume: its driver, and where that driver keeps the data."""
 
-    driver: str
-    """The name by which a line of `volumes` selects it."""
+    driver: str  # the name by which a line of `volumes` selects it
     data_location: DataLocation
-    storage_kind: StorageKind | None = None
-    """The kind of the `storage` entry that would cover it."""
-    namespace: str = ""
-    """The namespace of that entry. Only Rook's volumes show it; the others have the default."""
+    storage_kind: StorageKind | None = None  # the kind of the `storage` entry that would cover it
+    namespace: str = ""  # the namespace of that entry; only Rook's volumes show it; the others have the default
 
     @property
     def system_name(self) -> str:
@@ -111,8 +108,7 @@ class StorageBackend:
 class CephLocations:
     """Which of Rook's CephClusters keep their data outside the machines, and what to assume of the others."""
 
-    external_namespaces: Set[str] = frozenset()
-    """The namespaces whose CephCluster only connects to an external Ceph."""
+    external_namespaces: Set[str] = frozenset()  # the namespaces whose CephCluster only connects to an external Ceph
     default_location: DataLocation = DataLocation.MACHINES
     """Where the data of the CephClusters in all other namespaces is assumed to be."""
 

@@ -20,8 +20,7 @@ class BoundVolume:
 
     volume: Volume
     backend: StorageBackend
-    node_names: frozenset[str] = frozenset()
-    """The Nodes that have a node-local volume. Empty for any other volume."""
+    node_names: frozenset[str] = frozenset()  # the Nodes that have a node-local volume; empty for any other volume
     is_on_existing_node: bool = False
     """Whether one of those Nodes exists. Otherwise `node_names` is a guess, and any machine may have the data."""
     replicas: Replicas = Replicas.SEVERAL
@@ -58,8 +57,7 @@ class StorageQuestion:
 
     selector: VolumeSelector
     backend: StorageBackend
-    volumes: tuple[BoundVolume, ...]
-    """Empty if the question is about a storage system itself."""
+    volumes: tuple[BoundVolume, ...]  # empty if the question is about a storage system itself
     selected_volumes: tuple[BoundVolume, ...] = ()
     """All volumes that the line would decide. It can select more than the question is about."""
     is_single_replica: bool = False

@@ -26,17 +26,14 @@ class VolumeSelector(NamedTuple):
 class VolumePolicy:
     """What the config file states about the volumes of one cluster."""
 
-    guards_local_volumes: bool = False
-    """Whether the precondition for node-local volumes is on."""
-    guards_all_volumes: bool = False
-    """Whether every volume must be accounted for, so that each question holds the run."""
+    guards_local_volumes: bool = False  # whether the precondition for node-local volumes is on
+    guards_all_volumes: bool = False  # whether every volume must be accounted for, so that each question holds the run
     storage_entries: tuple[StorageEntry, ...] = ()
     declarations: tuple[VolumeDeclaration, ...] = ()
     user_checks: tuple[Check, ...] = ()
     """The user's own checks. The checks of a `storage` entry are left out, as they cover only that system."""
     waivers: tuple[str, ...] = ()
-    compares_workloads: bool = False
-    """Whether runs compare a successor's workloads with the baseline."""
+    compares_workloads: bool = False  # whether runs compare a successor's workloads with the baseline
 
     @classmethod
     def from_parameters(cls, parameters: Parameters) -> "VolumePolicy":

@@ -53,8 +53,7 @@ _POD_SELECTORS = {
     StorageKind.LINSTOR: "app.kubernetes.io/component=linstor-satellite",
 }
 """The labels of the pods that serve the machines' disks. CloudNativePG has no data outside its volumes."""
-_NO_NAMESPACE = ""
-"""What `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object."""
+_NO_NAMESPACE = ""  # what `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object
 
 
 @dataclass(frozen=True, slots=True)

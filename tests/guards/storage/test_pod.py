@@ -68,8 +68,6 @@ def workload(tmp_path, monkeypatch):
     with closing(Workload(tmp_path)) as server:
         monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
         monkeypatch.setattr(step_runner, "load_storage_system", lambda entry: server.system)
-        monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
-        monkeypatch.setattr(step_runner, "load_storage_system", lambda entry: server.system)
         yield server
 
 
@@ -200,9 +198,8 @@ def offline(tmp_path, monkeypatch):
     monkeypatch.setattr(WorkloadClientFactory, "open_client", Mock())
     monkeypatch.setattr(WorkloadClientFactory, "require_permissions", parts.require_permissions)
     monkeypatch.setattr(step_runner, "StepSequence", parts.sequence)
-    for module in (step_runner, step_runner):
-        monkeypatch.setattr(module, "load_storage_profile", lambda entry: PROFILE)
-        monkeypatch.setattr(module, "require_read_only", Mock())
+    monkeypatch.setattr(step_runner, "load_storage_profile", lambda entry: PROFILE)
+    monkeypatch.setattr(step_runner, "require_read_only", Mock())
     encoded = base64.b64encode(
         json.dumps(MACHINE | {STORAGE_ENTRY_INPUT: encode_storage([WIPED]), "nodes": "a"}).encode()
     ).decode()

@@ -39,11 +39,7 @@ if #open > 0 then
 end
 return {status = "Healthy", message = message}
 """
-"""The Argo CD health check for the RolloutPermit, in Lua.
-
-It always reports Healthy. Otherwise it would block the later sync waves that install the admission policy and its
-bindings.
-"""
+"""It always reports Healthy, or it would block the later sync waves that install the policy and its bindings."""
 
 _ADD_HINT = f"""\
 local result, status = check(), obj.status or {{}}
@@ -81,14 +77,9 @@ end
 """Lua that tests whether a pool's scale-down is held. The key `*` stands for all pools, and `!NAME` excludes one."""
 
 MAX_CLUSTER_HINTS = 50
-"""The maximum number of enforce-mode clusters that get their own message in the Lua of an Argo CD health check.
-
-With more clusters, all share one generic message, because all of Argo CD's settings must fit into the ConfigMap
-argocd-cm.
-"""
+"""With more clusters in enforce mode, all share one hint, because Argo CD's settings must fit into argocd-cm."""
 _CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 """The Lua expression for NAMESPACE/NAME of the cluster that the checked object belongs to."""
-_HINT_LOOKUP = f"hints[{_CLUSTER_KEY}]"
 
 
 def build_health_checks(site: Site) -> dict[Kind, str]:
@@ -116,8 +107,7 @@ def build_health_checks(site: Site) -> dict[Kind, str]:
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
     """Wrap a Lua health check, so that its message says how to start a run while the gate holds machines.
 
-    The original check becomes the Lua function `check`. The hint is added only for a pool in enforce mode that has
-    machines left to remove, and is neither paused nor exempt.
+    The hint is only for a pool in enforce mode that has machines left to remove, and is neither paused nor exempt.
     """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     check_function = f"local function check()\n{indent(check, '  ')}end\n"
@@ -130,7 +120,7 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
         hint = _generic_hint(site, scope)
     else:
         hints_table = _hints_table(site, scope)
-        hint = _HINT_LOOKUP
+        hint = f"hints[{_CLUSTER_KEY}]"
 
     add_hint = _ADD_HINT % {"hint": hint, "condition": condition}
     return hints_table + check_function + held_table + exempt_table + add_hint

@@ -21,36 +21,21 @@ from workflows.manifests.metadata import Manifest
 
 PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
-_NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
 
 MAX_LISTED_CLUSTERS = 20
-"""The largest number of clusters for which the admission policy's CEL expressions list every cluster by name.
-
-With more clusters, a condition that holds for most of them lists only the exceptions.
-"""
+"""With more clusters, a CEL condition that holds for most of them lists only the exceptions."""
 _NOT_GATED = ""
 """Stands for the kind of a control plane that is not gated. It gives the prefix `/`, which no pool has."""
 
 
-def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
-    """Return the `capi-rollout submit` command that rejection messages and alerts suggest for a cluster."""
-    return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
-
-
 @dataclass(frozen=True, slots=True)
 class GatedDelete:
-    """The data that the admission policy needs to block one cluster's control-plane Machine deletions.
-
-    It is used if the cluster's control-plane provider begins a machine's removal by deleting the Machine object.
-    """
+    """How to hold a cluster's control plane, if its provider begins a removal by deleting the Machine."""
 
     cluster_name: str
-    service_account: str
-    """The provider's ServiceAccount, as NAMESPACE/NAME."""
-    pre_terminate_annotation: str
-    """The annotation of the provider's pre-terminate hook on a Machine."""
-    remediates_itself: bool
-    """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
+    service_account: str  # the provider's, as NAMESPACE/NAME
+    pre_terminate_annotation: str  # that of the provider's hook on a Machine
+    remediates_itself: bool  # the provider also deletes the Machines that a MachineHealthCheck finds unhealthy
 
     def build_condition(self, cluster_selector: str) -> str:
         """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down.
@@ -101,11 +86,12 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
         cel_variables["remediating"] = validations.IS_BEING_REMEDIATED
         cel_variables["providerDeletes"] = _provider_delete_condition(deletes, clusters)
 
+    is_not_deleting = "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": PERMIT_API_VERSION, "kind": ROLLOUT_PERMIT.name},
         "matchConstraints": match_constraints(namespace, clusters) | {"resourceRules": resource_rules},
-        "matchConditions": [{"name": "not-deleting", "expression": _NOT_DELETING}],
+        "matchConditions": [{"name": "not-deleting", "expression": is_not_deleting}],
         "variables": [{"name": name, "expression": expression} for name, expression in cel_variables.items()],
         "validations": _build_validations(run_namespace, namespace, clusters, deletes),
     }
@@ -213,6 +199,11 @@ def resource_rule(operation: str, group: str, *resources: str) -> Manifest:
     }
 
 
+def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
+    """Return the `capi-rollout submit` command that rejection messages and alerts suggest for a cluster."""
+    return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
+
+
 def _provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
     """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
     clusters_by_provider: dict[GatedDelete, list[str]] = {}
@@ -228,11 +219,7 @@ def _provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequenc
 
 
 def _cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
-    """Return a CEL expression that is true if the request's cluster is in `names`.
-
-    `clusters` lists every cluster that the admission policy covers. If `names` is long and holds most of them, the
-    expression instead excludes the remaining clusters, which is shorter.
-    """
+    """Return a CEL expression that is true if the request's cluster is in `names`, which are among `clusters`."""
     if len(names) > max(MAX_LISTED_CLUSTERS, len(clusters) / 2):
         excluded = sorted(set(clusters) - set(names))
         return f"!({_cluster_condition(excluded, clusters)})" if excluded else "true"

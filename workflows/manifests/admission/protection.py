@@ -27,21 +27,24 @@ from workflows.manifests.admission.validations import IS_SCALE_DOWN_HELD
 from workflows.manifests.metadata import Manifest
 
 BUDGET_LABEL = f"{KEY_PREFIX}protect"
-"""The RolloutPermit label whose value is the number of machines that one scale-down may remove.
-
-It is set for clusters with `protect: true`.
-"""
+"""The label on a protected cluster's RolloutPermit with the number of machines that one scale-down may remove."""
 EXEMPT_ANNOTATION = f"{KEY_PREFIX}exempt"
 """The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
 PROBE_MESSAGE = "capi-rollout protection probe"
-"""A test value for a RolloutPermit's `status.message`.
-
-The protection policy always rejects it, so a dry run shows whether the policy is active.
-"""
+"""A `status.message` that the policy always rejects, so that a dry run shows whether the policy is active."""
 EXPIRING_OVERRIDE_NOTE = " An override that expires lifts no protection."
 
 DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
+
+CORE_ACCOUNT = "capi-manager"
+"""The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
+TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
+_OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
+_CLEANUP_USERS = [
+    f"system:serviceaccount:kube-system:{account}" for account in ("generic-garbage-collector", "namespace-controller")
+]
+
 
 _CLUSTER_NAME = f"params.metadata.name.substring({len(permit_name(''))})"
 """The CEL expression for the cluster's name: the name of its RolloutPermit (`params`) without the prefix."""
@@ -132,14 +135,6 @@ _REJECT_PROBE = {
     "reason": "Invalid",
 }
 
-CORE_ACCOUNT = "capi-manager"
-"""The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
-TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
-_OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
-_CLEANUP_USERS = [
-    f"system:serviceaccount:kube-system:{account}" for account in ("generic-garbage-collector", "namespace-controller")
-]
-
 
 def _embed(expression: str) -> str:
     """Return a fragment that interpolates a CEL expression's value into a single-quoted CEL string."""
@@ -172,11 +167,7 @@ def unprotect_pool_command(namespace: str, cluster: str, pool: str) -> str:
 
 
 def deployment_name_lookup(namespace: str, cluster: str, entry: str) -> str:
-    """Return a shell expression, `$(kubectl ...)`, that gives the name of a MachineDeployment generated from a
-    Cluster's topology.
-
-    `entry` is the name that the deployment has in the Cluster's `spec.topology`.
-    """
+    """Return a shell expression, `$(kubectl ...)`, for the MachineDeployment of an `entry` in a Cluster's topology."""
     labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME_LABEL}={entry}"
     return f"$(kubectl -n {namespace} get {MACHINE_DEPLOYMENTS} -l {labels} -o name | cut -d/ -f2)"
 
@@ -242,10 +233,7 @@ def scale_policy_spec(run_namespace: str, namespace: str, *, holds_scale_downs: 
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
-    """Return the spec of one cluster's binding to the pool protection policy.
-
-    It denies matching requests if the RolloutPermit is missing.
-    """
+    """Return the spec of one cluster's binding, which denies matching requests if the RolloutPermit is missing."""
     return policy.binding_spec(namespace, cluster) | {"policyName": policy_name(namespace)}
 
 

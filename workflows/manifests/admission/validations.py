@@ -16,6 +16,19 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER, HELD_POOLS_ANNOTATION
 from guards.shared.naming import ETCD_LEAVING, permit_name
 
+_DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+_REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
+_ON_DELETE_ANNOTATION = "cluster.x-k8s.io/disable-machine-create"
+
+EXPIRED_MESSAGE = "Its permit has expired."
+NO_CLOCK_MESSAGE = "The object has no managedFields, so the expiry of its permit cannot be checked."
+
+
+def _unexpired_condition(entry: str) -> str:
+    """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
+    return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
+
+
 CONTROL_PLANE_NEEDS_PERMIT = """\
 // A control-plane machine needs a permit to leave etcd or to start an in-place update.
 request.operation != 'UPDATE'
@@ -43,6 +56,22 @@ Without this rule, a commit that arrives just after a permit was granted would u
 run has not checked. `status.currentSets` ties each MachineDeployment to the MachineSet that the run has seen.
 """
 
+NO_LATE_RENEWAL = {
+    "expression": f"""\
+// An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
+request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, \
+{_unexpired_condition("old")}
+  || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
+    && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
+    "message": "an expired permit cannot be renewed",
+    "reason": "Invalid",
+}
+"""Rejects a write to the RolloutPermit that changes the `expiresAt` of an expired permit, unless it is also revoked.
+
+`old` is the stored permit, and `p` is the same grant in the new object: it has the same `uid` and `grantedAt`.
+"""
+
+
 DELETE_NEEDS_PERMIT = """\
 // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
 request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
@@ -61,12 +90,6 @@ request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
     "reason": "Invalid",
 }
 
-_DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
-_REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
-_ON_DELETE_ANNOTATION = "cluster.x-k8s.io/disable-machine-create"
-
-EXPIRED_MESSAGE = "Its permit has expired."
-NO_CLOCK_MESSAGE = "The object has no managedFields, so the expiry of its permit cannot be checked."
 
 REQUEST = {
     # A RolloutPermit's name is a fixed prefix followed by the cluster's name.
@@ -122,55 +145,16 @@ size(variables.stamps) == 0 ? []
 }
 """The variables that derive the time of a request, which is needed to let permits and overrides expire."""
 
-# `p` is a permit, which has `grantedAt`, or an override, which has `at`.
-_IS_SPENT_BY_UPDATE = """\
-variables.updates.exists(t,
-    (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at)))"""
-
-IS_SCALE_DOWN_HELD = f"""\
-// With protect: strict, a scale-down of this MachineDeployment needs a permit.
-[params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,
-  variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
-    .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
-"""The variable `held`. In the annotation, `a,b` means those two pools, and `*,!a` all except `a`."""
-
-OR_SCALES_DOWN = """\
-// So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
-|| variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
-&& variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
-"""The clause that `protect: strict` appends to the variable `removesWorker`."""
-
-IS_BEING_REMEDIATED = """\
-// A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
-['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
-  oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
-    .exists(c, c.type == name && c.status == 'False'))"""
-
-
-def _unexpired_condition(entry: str) -> str:
-    """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
-    return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
-
-
-NO_LATE_RENEWAL = {
-    "expression": f"""\
-// An expired permit stays expired, even if its renewal was sent in time: the pool may have another spec by now.
-request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orValue([]).all(old, \
-{_unexpired_condition("old")}
-  || !object.?status.?permits.orValue([]).exists(p, p.uid == old.uid && p.?grantedAt == old.?grantedAt
-    && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))""",
-    "message": "an expired permit cannot be renewed",
-    "reason": "Invalid",
-}
-"""Rejects a write to the RolloutPermit that changes the `expiresAt` of an expired permit, unless it is also revoked.
-
-`old` is the stored permit, and `p` is the same grant in the new object: it has the same `uid` and `grantedAt`.
-"""
-
 _HAS_LAPSED_PERMIT = f"""\
 params.?status.?permits.orValue([]).exists(p, p.uid == oldObject.metadata.uid && !has(p.revokedAt)
   && (!has(p.generation) || p.generation == oldObject.metadata.generation)
   && request.operation != 'DELETE' && !({_unexpired_condition("p")}))"""
+
+
+# `p` is a permit, which has `grantedAt`, or an override, which has `at`.
+_IS_SPENT_BY_UPDATE = """\
+variables.updates.exists(t,
+    (has(p.grantedAt) && t >= timestamp(p.grantedAt)) || (has(p.at) && t >= timestamp(p.at)))"""
 
 PERMISSION = {
     "overrides": "params.?status.?overrides.orValue({})",
@@ -200,3 +184,23 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
 : size(variables.clock) > 0 ? ' {EXPIRED_MESSAGE}' : ' {NO_CLOCK_MESSAGE}'""",
 }
 """The variables that find the permits and overrides that apply to the request's object."""
+
+
+IS_SCALE_DOWN_HELD = f"""\
+// With protect: strict, a scale-down of this MachineDeployment needs a permit.
+[params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,
+  variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
+    .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
+"""The variable `held`. In the annotation, `a,b` means those two pools, and `*,!a` all except `a`."""
+
+OR_SCALES_DOWN = """\
+// So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
+|| variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
+&& variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
+"""The clause that `protect: strict` appends to the variable `removesWorker`."""
+
+IS_BEING_REMEDIATED = """\
+// A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
+['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
+  oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+    .exists(c, c.type == name && c.status == 'False'))"""

@@ -23,10 +23,8 @@ from workflows.manifests.argo.steps import (
 )
 from workflows.site import Site
 
-FINISH = "finish"
-"""The name of the template that runs the `afterRollout` hooks."""
-CUT_SHORT = "cut-short"
-"""The name of the lifecycle hook, and of its template, that runs `finish` if the entrypoint ends early."""
+FINISH = "finish"  # the template that runs the afterRollout hooks
+CUT_SHORT = "cut-short"  # the lifecycle hook, and its template, that runs `finish` if the entrypoint ends early
 
 
 def last_step_template(site: Site) -> Suspend | Steps:
@@ -62,7 +60,7 @@ def report_template(site: Site) -> Script:
     return build_step_template(
         site,
         "report",
-        as_global_output(summary_output()),
+        as_global_output(summary_output()),  # shows the result of a successful run, for which Argo sets no message
         timeline_output(),
         *metric_outputs,
         *artifacts,

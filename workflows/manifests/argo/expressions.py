@@ -16,6 +16,11 @@ def expression_tag(expression: str) -> str:
     return f"{{{{={expression}}}}}"
 
 
+def input_tag(name: str) -> str:
+    """Return the tag that Argo replaces with the value of an input parameter."""
+    return f"{{{{inputs.parameters.{name}}}}}"
+
+
 def step_output(step: str, name: str, default: str = "") -> str:
     """Return an Argo expression for a step's output parameter.
 
@@ -36,13 +41,12 @@ def all_of(*conditions: str | None) -> str:
 
 
 def required_inputs(*names: str) -> list[Parameter]:
-    """Return a required Argo template input parameter for each name."""
     return [Parameter(name=name) for name in names]
 
 
 def forward_inputs(*names: str) -> dict[str, str]:
     """Return step arguments that forward the named input parameters."""
-    return {name: f"{{{{inputs.parameters.{name}}}}}" for name in names}
+    return {name: input_tag(name) for name in names}
 
 
 def expression_outputs(**expressions: str) -> list[Parameter]:
@@ -52,18 +56,12 @@ def expression_outputs(**expressions: str) -> list[Parameter]:
 
 
 def input_parameters(template: Manifest) -> list[Manifest]:
-    """Return the input parameters that a template declares."""
     return list(template.get("inputs", {}).get("parameters", []))
 
 
 def inputs_section(names: Iterable[str]) -> Manifest:
     """Return a template's `inputs` section, with a required parameter for each name."""
     return {"parameters": [{"name": name} for name in names]}
-
-
-def input_tag(name: str) -> str:
-    """Return the tag that Argo replaces with the value of an input parameter."""
-    return f"{{{{inputs.parameters.{name}}}}}"
 
 
 def name_value_pairs(values: dict[str, str]) -> list[Manifest]:

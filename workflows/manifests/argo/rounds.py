@@ -41,11 +41,13 @@ from workflows.manifests.argo.expressions import (
     expression_outputs,
     expression_tag,
     forward_inputs,
+    input_tag,
     required_inputs,
     step_output,
 )
 from workflows.manifests.argo.isolated import Script, Step, Steps
 from workflows.manifests.argo.steps import (
+    CLUSTER_INPUTS,
     FIXED_STEP_INPUTS,
     INITIAL_PROGRESS,
     STEP_RETRY_STRATEGY,
@@ -179,7 +181,10 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
 
     next_round = step_output(Stage.REPLACE, ROUND)
     if has_after_hooks:
-        next_round = _unless_skipped(Stage.AVAILABLE, step_output(Stage.AVAILABLE, ROUND), next_round)
+        # Argo evaluates an expression once before any step has run. With `?.status`, that early evaluation would
+        # succeed, although the step's status is still unknown.
+        has_run = f"steps['{Stage.AVAILABLE}'].status != 'Skipped'"
+        next_round = f"{has_run} ? ({step_output(Stage.AVAILABLE, ROUND)}) : ({next_round})"
     with Steps(
         name=MACHINE_TEMPLATE,
         inputs=required_inputs(*fields, "id", "scope"),
@@ -197,7 +202,7 @@ def _build_machine_template(site: Site, fields: list[str]) -> Steps:
 
 
 def _add_stage(pod: Script, stage: Stage, when: str | None = None) -> None:
-    arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER_INPUT}}}}}")}
+    arguments = {"stage": str(stage), **_pod_arguments(input_tag(NUMBER_INPUT))}
     Step(name=str(stage), template=pod, arguments=arguments, when=when)
 
 
@@ -217,8 +222,7 @@ def _hooks_are_due(call: str) -> str:
 
 def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
-    cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed_values = cluster | FIXED_STEP_INPUTS
+    fixed_values = CLUSTER_INPUTS | FIXED_STEP_INPUTS
     fixed_values["chained"] = "true"  # the pod waits until hooks are due or the following round begins
     fixed_inputs = [Parameter(name=key, value=value) for key, value in fixed_values.items()]
 
@@ -241,13 +245,6 @@ def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "
 
 def _pod_arguments(round_number: str) -> dict[str, str]:
     return {"round": round_number, "sequence": "{{inputs.parameters.id}}", **forward_inputs("scope")}
-
-
-def _unless_skipped(step: str, value: str, otherwise: str) -> str:
-    """Return an Argo expression that gives `value` if the step has run, and `otherwise` if it was skipped."""
-    # Argo evaluates an expression once before any step has run. With `?.status`, that early evaluation would succeed,
-    # although the step's status is still unknown.
-    return f"steps['{step}'].status != 'Skipped' ? ({value}) : ({otherwise})"
 
 
 def _round_field_tag(round_expression: str, name: str) -> str:

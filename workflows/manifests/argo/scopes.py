@@ -65,6 +65,7 @@ from workflows.manifests.argo.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.argo.rounds import build_rounds_template
 from workflows.manifests.argo.steps import (
     INITIAL_PROGRESS,
+    as_global_output,
     build_step_template,
     file_output,
     summary_output,
@@ -84,8 +85,7 @@ class SharedTemplates:
 
     preflight: Script
     round_steps: Steps
-    wait_steps: Steps | None
-    """None if nothing in the config can suspend a run."""
+    wait_steps: Steps | None  # None if nothing in the config can suspend a run
 
 
 def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
@@ -104,18 +104,13 @@ def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
 
 
 def build_scope_templates(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
-    """Return the two Argo templates that roll out the control plane and the workers, in that order.
-
-    Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
-    """
-
-    def build_supervisor(name: str) -> Script:
+    """Return the two Argo templates that roll out the control plane and the workers, in that order."""
+    supervisors = []
+    for name in SCOPES:
         outputs = [summary_output(), timeline_output()]
         if site.suspends:
             outputs += [file_output(key, default="") for key in step_names.SUSPENSION_OUTPUTS]
-        return build_step_template(site, name, *outputs, may_remediate=True, **INITIAL_PROGRESS)
-
-    supervisors = [build_supervisor(name) for name in SCOPES]
+        supervisors.append(build_step_template(site, name, *outputs, may_remediate=True, **INITIAL_PROGRESS))
     if not site.enforced:
         return supervisors
 
@@ -243,13 +238,11 @@ def _build_wait_template(site: Site) -> Steps:
     zero. It cannot resume that step directly, because pods may not modify the Workflow. The output must equal
     this wait's `id`, the Argo ID of the step that asked for it, so that the release of one wait does not end the next.
     """
-    release_output = file_output(RELEASED_OUTPUT, default="")
-    release_output.global_name = RELEASED_OUTPUT
     watch = build_step_template(
         site,
         WAIT_STEP,
         file_output(DECISION_OUTPUT, default="unknown"),
-        release_output,
+        as_global_output(file_output(RELEASED_OUTPUT, default="")),
         summary_output(),
         timeline_output(),
         runs_checks=True,

@@ -7,7 +7,7 @@ ever interpolated into a program or a command line.
 describes the container. A step returns its results as files in `OUTPUTS_FOLDER`, which `file_output` declares to Argo.
 
 Every Secret volume is optional. Kubernetes would not start a pod whose required Secret is missing, and the step could
-then not report the problem.
+then not report the problem. A check without its Secret fails, and the run can still replace a broken machine.
 
 The input `contract` is the version of the interface between the WorkflowTemplate and the image. A site with a cluster
 in enforce mode asks for a higher one, so that an image that is too old for that mode refuses the run.
@@ -43,10 +43,8 @@ FIXED_STEP_INPUTS = {
     "workflowNamespace": "{{workflow.namespace}}",
     "workflowUid": "{{workflow.uid}}",
 }
-"""The step parameters whose values the WorkflowTemplate fills in itself, such as the Workflow's name.
-
-The pod's Node name is not among them: it comes from the downward API.
-"""
+"""The step parameters that the WorkflowTemplate fills in itself. The pod's Node name comes from the downward API."""
+CLUSTER_INPUTS = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
 
 _RETRIED_EXIT_CODES = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
 
@@ -67,10 +65,7 @@ needs this annotation, or the run would look almost complete.
 
 
 class _GuardsConstructor(ScriptConstructor):
-    """A Hera script constructor for steps that run `python -m guards VERB`.
-
-    The step image then does not need Hera.
-    """
+    """Makes a Script run `python -m guards VERB`, so that the step image does not need Hera."""
 
     def generate_source(self, instance: HeraScript) -> str:
         return "{{inputs.parameters}}"
@@ -105,8 +100,8 @@ def build_step_template(  # noqa: PLR0913 - one switch for each kind of Secret
     """
     remediates = may_remediate and site.remediation.enabled
     volumes: list[EmptyDirVolume | SecretVolume] = [_build_tmp_volume()]
-    if remediates:
-        volumes.append(_build_talos_volume(site))
+    if remediates:  # a cluster without credentials in this Secret gets no remediation
+        volumes.append(_secret_volume("talos", TALOS_FOLDER, site.remediation.talos_secret))
     if notifies:
         volumes += _build_notification_volumes(site)
     if may_remediate or runs_checks or verb == "preflight":
@@ -198,10 +193,7 @@ def timeline_output() -> Parameter:
 
 
 def as_global_output(result: Parameter) -> Parameter:
-    """Also publish a step's output parameter as a global output of the Workflow.
-
-    This shows the result of a successful run, for which Argo sets no status message.
-    """
+    """Also publish a step's output parameter as a global output of the Workflow."""
     result.global_name = result.name
     return result
 
@@ -244,18 +236,11 @@ def _config_map_input(key: str, default: str) -> Parameter:
 
 
 def _build_tmp_volume() -> EmptyDirVolume:
-    """Return the in-memory /tmp volume.
-
-    A Talos key may pass through it and must never reach a disk. A step writes about 100 KiB at most.
-    """
+    """Return /tmp, in memory: a Talos key may pass through it. A step writes about 100 KiB at most."""
     return EmptyDirVolume(name="tmp", mount_path="/tmp", medium="Memory", size_limit=models.Quantity(root="16Mi"))  # noqa: S108 - in the pod
 
 
 def _build_notification_volumes(site: Site) -> list[SecretVolume]:
-    """Return the volumes of the notification Secrets.
-
-    They are optional: the step reports a missing one and keeps running.
-    """
     secrets = site.notify_secrets
     if len(secrets) > settings.MAX_MOUNTED_SECRETS:
         secrets = ("{{inputs.parameters.notifySecret}}",)  # only the Secret of the run's own cluster
@@ -263,11 +248,7 @@ def _build_notification_volumes(site: Site) -> list[SecretVolume]:
 
 
 def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
-    """Return the pod volumes that mount the Secrets of the health checks and preconditions.
-
-    The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
-    why, and the run can still replace a broken machine.
-    """
+    """Return the volumes of the Secrets of the health checks and preconditions."""
     names = checks.required_secret_names(site, include_checks=verb != "preflight")
     if site.enforced:
         # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
@@ -276,14 +257,6 @@ def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
         volumes.append(_secret_volume("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
     return volumes
-
-
-def _build_talos_volume(site: Site) -> SecretVolume:
-    """Return the volume with the Talos credentials.
-
-    It is optional, because a cluster without one simply gets no remediation.
-    """
-    return _secret_volume("talos", TALOS_FOLDER, site.remediation.talos_secret)
 
 
 def backstop_volumes(

@@ -28,8 +28,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.yamls import plain
 
 MAX_LINE_WIDTH = 120
-_SHORT_ITEM_WIDTH = 32
-"""The width of a list item that shares its line with others."""
+_SHORT_ITEM_WIDTH = 32  # the widest list item that shares its line with others
 _ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
 _BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "templateRef"}
@@ -259,7 +258,6 @@ def _format_scalar(value: Any, *, in_flow: bool) -> str:
 
 @lru_cache(4096)
 def _format_string(text: str, in_flow: bool) -> str:
-    """Return a string with the quotes that it needs. `in_flow` says that it stands inside `[...]` or `{...}`."""
     has_flow_separator = in_flow and re.search("[,:]", text) is not None
     if plain.is_safe_unquoted(text) and not has_flow_separator:
         return text

@@ -13,8 +13,7 @@ ENFORCE_MODE_DESCRIPTION = (
     "machine. After a change to workers alone, submit a run with scope=workers."
 )
 
-MAX_NAMED_CLUSTERS = 20
-"""The maximum number of enforced clusters listed in the template's description."""
+MAX_NAMED_CLUSTERS = 20  # in the template's description
 
 
 def _ui_annotations(title: str, description: str) -> dict[str, str]:

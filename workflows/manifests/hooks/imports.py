@@ -21,7 +21,6 @@ import builtins
 import re
 import symtable
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from enum import IntEnum
 
 from workflows.manifests.hooks import step_image
@@ -37,10 +36,8 @@ _DEFINES_NAMES_DYNAMICALLY = re.compile(r"import \*|\b(globals|vars|exec|builtin
 _POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
 """Matches a pod's variables and mount paths that may add modules to those of its image."""
 
-_HOOK_WRAPPER = "_run_hook"
-"""The function that `hook_source` appends to the user's function in order to call it."""
-_IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
-"""The exception classes that catch a failed import."""
+_HOOK_WRAPPER = "_run_hook"  # the function that `program` appends to the user's function in order to call it
+_IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}  # they catch a failed import
 _IMPORT_GUARD = re.compile(r"TYPE_CHECKING|find_spec")
 """Matches the condition of an `if` whose body never runs, or runs only if a module exists."""
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
@@ -51,18 +48,34 @@ _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.La
 class ImportNeed(IntEnum):
     """How much a program depends on an import."""
 
-    OPTIONAL = 0
-    """It goes on without the module."""
-    SOMETIMES = 1
-    """It imports the module in a branch, or may provide the module itself."""
+    OPTIONAL = 0  # it goes on without the module
+    SOMETIMES = 1  # it imports the module in a branch, or may provide the module itself
     ALWAYS = 2
 
 
-@dataclass(frozen=True, slots=True)
-class ScriptImport:
-    module_name: str
-    """The dotted name. That of a relative import starts with a dot."""
-    requirement_level: ImportNeed
+def require_importable(template: Manifest, *, in_step_image: bool) -> None:
+    """Raise `UserCodeError` if a template's script is certain to fail on an import.
+
+    `in_step_image` says that the script runs in the standard step image, whose modules are known.
+    """
+    required_modules = [module for module, level in find_imports(template).items() if level is ImportNeed.ALWAYS]
+    relative = [module for module in required_modules if module.startswith(".")]
+    if relative:
+        raise UserCodeError(
+            f"it has a relative import ({relative[0]}), but only the function is exported",
+            f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
+        )
+
+    undefined = [name for name, level in find_undefined_names(template).items() if level is ImportNeed.ALWAYS]
+    if undefined:
+        raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
+
+    missing = [module for module in required_modules if not step_image.may_have_module(module)]
+    if in_step_image and missing:
+        raise UserCodeError(
+            f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
+            f"{CUSTOM_IMAGE_ADVICE}, or move the code into the function",
+        )
 
 
 def parse_script(template: Manifest) -> ast.Module | None:
@@ -80,14 +93,17 @@ def parse_script(template: Manifest) -> ast.Module | None:
         return None
 
 
-def find_imports(template: Manifest) -> list[ScriptImport]:
-    """Return what a template's Python script imports, with statements or with literal names in calls."""
-    if (program := parse_script(template)) is None:
-        return []
+def find_imports(template: Manifest) -> dict[str, ImportNeed]:
+    """Return the modules that a template's Python script imports, with statements or with literal names in calls.
+
+    The names are dotted. That of a relative import starts with a dot.
+    """
+    program = parse_script(template)
+    if program is None:
+        return {}
     # If the pod may add modules to those of its image, no import is certain to fail.
     highest_level = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
-    level_by_module = _collect_requirement_levels(program, highest_level, _imported_modules)
-    return [ScriptImport(module, level) for module, level in level_by_module.items()]
+    return _collect_requirement_levels(program, highest_level, _imported_modules)
 
 
 def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
@@ -113,36 +129,8 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
     def find_undefined(node: ast.AST) -> list[str]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
-    # HOOK_WRAPPER names a function that the export generates.
     user_code = [statement for statement in program.body if getattr(statement, "name", "") != _HOOK_WRAPPER]
     return _collect_requirement_levels(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
-
-
-def require_importable(template: Manifest, *, in_step_image: bool) -> None:
-    """Raise `UserCodeError` if a template's script is certain to fail on an import.
-
-    `in_step_image` says that the script runs in the standard step image, whose modules are known.
-    """
-    required_modules = [
-        imported.module_name for imported in find_imports(template) if imported.requirement_level is ImportNeed.ALWAYS
-    ]
-    relative = [module for module in required_modules if module.startswith(".")]
-    if relative:
-        raise UserCodeError(
-            f"it has a relative import ({relative[0]}), but only the function is exported",
-            f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
-        )
-
-    undefined = [name for name, level in find_undefined_names(template).items() if level is ImportNeed.ALWAYS]
-    if undefined:
-        raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
-
-    missing = [module for module in required_modules if not step_image.may_have_module(module)]
-    if in_step_image and missing:
-        raise UserCodeError(
-            f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
-            f"{CUSTOM_IMAGE_ADVICE}, or move the code into the function",
-        )
 
 
 def _may_add_modules(template: Manifest, program: ast.Module) -> bool:

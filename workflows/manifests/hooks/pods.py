@@ -29,20 +29,15 @@ _CLUSTER_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.c
 
 def with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
     """Return the template with the hook's ServiceAccount and limits. Its containers are changed in place."""
-    _configure_containers(hook, template)
+    for container in _iter_containers(template):
+        if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
+            container.setdefault("securityContext", restricted_container_context())
+        if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the node's message
+            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
     defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
     # The template overrides these defaults, except for `daemon`: Argo does not wait for a daemon to finish.
     user_fields = {key: value for key, value in template.items() if value != {} and key != "daemon"}
     return defaults | user_fields | _limit_fields(hook, template)
-
-
-def _configure_containers(hook: Hook, template: Manifest) -> None:
-    if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
-        for container in _iter_containers(template):
-            container.setdefault("securityContext", restricted_container_context())
-    if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
-        for container in _iter_containers(template):
-            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
 
 
 def _limit_fields(hook: Hook, template: Manifest) -> Manifest:
@@ -61,19 +56,6 @@ def _limit_fields(hook: Hook, template: Manifest) -> Manifest:
 def retry_strategy(hook: Hook) -> Manifest:
     backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED_DURATION)}
     return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}
-
-
-def find_service_accounts(template: Manifest) -> Iterator[str]:
-    """Yield the ServiceAccounts that a template names for its pod or its executor."""
-    for owner in (template, template.get("executor") or {}):
-        if account := owner.get("serviceAccountName"):
-            yield account
-    yield from _PATCHED_ACCOUNT.findall(template.get("podSpecPatch", ""))
-
-
-def find_container_images(template: Manifest) -> Iterator[str]:
-    """Yield the images of a template's containers."""
-    yield from (container["image"] for container in _iter_containers(template) if "image" in container)
 
 
 def hook_kubeconfig_secret_name(phase: Phase, hook: Hook) -> str:
@@ -117,6 +99,20 @@ def _mount_kubeconfig(container: Manifest) -> Manifest:
         "env": [*env, {"name": "KUBECONFIG", "value": f"{KUBECONFIG_FOLDER}/kubeconfig"}],
         "volumeMounts": [*container.get("volumeMounts", []), mount],
     }
+
+
+def find_service_accounts(template: Manifest) -> Iterator[str]:
+    """Yield the ServiceAccounts that a template names for its pod or its executor."""
+    for owner in (template, template.get("executor") or {}):
+        if account := owner.get("serviceAccountName"):
+            yield account
+    yield from _PATCHED_ACCOUNT.findall(template.get("podSpecPatch", ""))
+
+
+def find_container_images(template: Manifest) -> Iterator[str]:
+    for container in _iter_containers(template):
+        if "image" in container:
+            yield container["image"]
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,13 +42,8 @@ _run_hook({name})
 """The end of a generated script, which calls the user's function and prints its result."""
 _REDIRECT_STDOUT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
 
-_PROLOGUE = "from __future__ import annotations\n\n\n"
-"""The first lines of a generated hook script.
-
-They disable the evaluation of type annotations, so the script does not need their imports.
-"""
-_BLOCK_HEADER = "if True:\n"
-"""A line without effect, below which indented code is valid."""
+_PROLOGUE = "from __future__ import annotations\n\n\n"  # so that the script does not need the annotations' imports
+_BLOCK_HEADER = "if True:\n"  # a line without effect, below which indented code is valid
 
 _TYPO_SIMILARITY = 0.86
 """The string similarity above which a hook's parameter name is reported as a misspelt built-in input.
@@ -57,10 +52,7 @@ The value catches `prepard` (for `prepared`), but allows names such as `rook_nam
 """
 
 _UNSAFE_SEQUENCE = re.compile(r"\{\{|\$\$")
-"""Sequences that would be altered in a script's source.
-
-Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
-"""
+"""Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`."""
 
 
 def build_hook_program(
@@ -68,30 +60,25 @@ def build_hook_program(
 ) -> str:
     """Return a Python program that calls the function and prints what it returns. Raises `UserCodeError`.
 
-    `constants` is the hook's `with` mapping, which is written into the program. `values` names what a run passes to the
-    hook, such as `machine` and `pool`.
+    `constants` is the hook's `with` mapping. `values` names what a run passes to the hook.
     """
     function = inspect.unwrap(function)
     text, node = _read_definition(function)
     _require_self_contained(function, text, node)
     _require_text_keywords(function, constants, values)
 
-    epilogue = _EPILOGUE.format(
-        variable=VALUES_ENV_VAR,
-        redirect=_REDIRECT_STDOUT if find_return_values(node) else "",
-        arguments=_format_argument_list(function, constants, values),
-        name=node.name,
-    )
-    return _escape_source(_PROLOGUE + text + epilogue)
-
-
-def _format_argument_list(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> str:
     arguments = ""
     for argument in _format_arguments(function, constants, values):
         arguments += f"\n        {argument},"
     if arguments:
         arguments += "\n    "  # the closing parenthesis gets a line of its own
-    return arguments
+    epilogue = _EPILOGUE.format(
+        variable=VALUES_ENV_VAR,
+        redirect=_REDIRECT_STDOUT if find_return_values(node) else "",
+        arguments=arguments,
+        name=node.name,
+    )
+    return _escape_source(_PROLOGUE + text + epilogue)
 
 
 def _format_arguments(

@@ -1,7 +1,7 @@
 """Build the Argo template of a `python` hook.
 
 The hook names either a function with Hera's `@script()` decorator, or a complete Hera template such as a Container. A
-complete template is exported as it is. A function is copied into a standalone program (see `hook_source`), which
+complete template is exported as it is. A function is copied into a standalone program (see `program`), which
 becomes the source of an inline script.
 
 Hera has a second way to run a function, its *runner*, which imports the user's file in the pod. Hooks never use it,

@@ -12,6 +12,7 @@ from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.messages import refusal
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
+from workflows.manifests.argo.expressions import input_tag, inputs_section
 from workflows.manifests.argo.steps import OUTPUTS_FOLDER
 from workflows.manifests.hooks.program import VALUES_ENV_VAR
 from workflows.manifests.metadata import STORAGE_ACCOUNT, Manifest
@@ -78,7 +79,7 @@ def _container(site: Site, arguments: list[str], secrets_by_volume: dict[str, st
         "image": site.image.reference,
         "imagePullPolicy": "IfNotPresent",
         "command": ["python", "-m", "guards.storage", *arguments],
-        "env": [{"name": VALUES_ENV_VAR, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
+        "env": [{"name": VALUES_ENV_VAR, "value": input_tag(values_input)}],
         "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
         "securityContext": {
             "allowPrivilegeEscalation": False,
@@ -92,23 +93,16 @@ def _container(site: Site, arguments: list[str], secrets_by_volume: dict[str, st
 def _volumes(secrets_by_volume: dict[str, str]) -> list[Manifest]:
     volumes: list[Manifest] = [{"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}}]
     for name, secret in secrets_by_volume.items():
-        volumes.append({"name": name, "secret": _cluster_key_source(secret)})
+        # It has only this cluster's key. It is optional, so that the step can say what is missing.
+        items = [{"key": _CLUSTER_KEY, "path": _CLUSTER_KEY}]
+        source = {"secretName": secret, "items": items, "defaultMode": 0o440, "optional": True}
+        volumes.append({"name": name, "secret": source})
     return volumes
 
 
 def _inputs_section(values_input: str) -> Manifest:
-    return {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", values_input)]}
+    return inputs_section(("cluster", "namespace", "machine", values_input))
 
 
 def _outputs_section(name: str) -> Manifest:
     return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS_FOLDER}/{name}", "default": ""}}]}
-
-
-def _cluster_key_source(secret: str) -> Manifest:
-    """Return a volume source with only this cluster's key. It is optional, so that the step can say what is missing."""
-    return {
-        "secretName": secret,
-        "items": [{"key": _CLUSTER_KEY, "path": _CLUSTER_KEY}],
-        "defaultMode": 0o440,
-        "optional": True,
-    }

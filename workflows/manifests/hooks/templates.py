@@ -43,8 +43,7 @@ from workflows.manifests.hooks.values import format_phases_with_value, is_always
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code_error import UserCodeError
 from workflows.site import Site, SiteError
-from workflows.site.added_hooks import find_hook_phases
-from workflows.site.hook_levels import pools_lacking_prepared_input
+from workflows.site.hook_levels import find_hook_phases, pools_lacking_prepared_input
 from workflows.site.sections.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 from workflows.site.storage_levels import StorageHook
 
@@ -54,12 +53,7 @@ DECODED_CALL = (
 """Argo expression that decodes the input parameter listing the hooks to run and their values."""
 
 ENCODED_VALUES_INPUT = "rollout-values"
-"""The name of the Argo input parameter that carries all of a hook's input values.
-
-The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
-"""
-
-_POD_KINDS = ("script", "container", "containerSet", "resource", "data")
+"""The input with all of a hook's values, in base64 so that Argo and Kubernetes substitute no variables in them."""
 
 
 def build_templates(site: Site) -> list[Manifest]:
@@ -144,7 +138,9 @@ def _build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHoo
     """Return the template of a hook of any kind. Without a loader, a `python` hook gets only its name."""
     name_field = {"name": phase.template_of(hook.name)}
     if isinstance(hook, StorageHook):
-        return name_field | _storage_template(site, phase, hook)
+        retry = retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
+        pod_template = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
+        return name_field | with_pod_settings(hook, pod_template | {"retryStrategy": retry})
     if loader is None and hook.python is not None:
         return name_field
 
@@ -157,12 +153,6 @@ def _build_hook_template(site: Site, phase: Phase, hook: Hook, loader: PythonHoo
     except UserCodeError as error:
         where = f" ({hook.python})" if isinstance(hook.python, str) else ""
         raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
-
-
-def _storage_template(site: Site, phase: Phase, hook: StorageHook) -> Manifest:
-    retry = retry_strategy(hook) | {"expression": storage.RETRY_UNLESS_REFUSED}
-    pod_template = storage.step_template(site, phase, hook, ENCODED_VALUES_INPUT)
-    return with_pod_settings(hook, pod_template | {"retryStrategy": retry})
 
 
 def _build_user_template(phase: Phase, hook: Hook, loader: PythonHookLoader | None) -> tuple[Manifest, Collection[str]]:
@@ -305,7 +295,7 @@ def _require_pod(template: Manifest) -> None:
             "it is a Steps or DAG template, whose sub-templates cannot be included",
             "list its steps as separate hooks, or install it as a WorkflowTemplate and use templateRef",
         )
-    if not template.keys() & set(_POD_KINDS):
+    if not template.keys() & {"script", "container", "containerSet", "resource", "data"}:
         raise UserCodeError(
             "it runs no pod of its own, so the hook's ServiceAccount and timeout cannot apply",
             "use a Script, Container, ContainerSet, Resource or Data template",

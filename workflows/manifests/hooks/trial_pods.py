@@ -116,54 +116,6 @@ def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[TrialMet
     return method, trial
 
 
-def _drop_unused_variables(trial: Manifest) -> None:
-    """Remove the variables that only the hook's code would read.
-
-    A variable stays if the pod can refer to it, as in a `subPathExpr`.
-    """
-    main = trial.get("container") or trial.get("script", {})
-    refers_to_variables = "$(" in json.dumps(trial)
-    if "env" in main and not refers_to_variables:
-        main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
-    _drop_if_empty(main, "env")
-
-
-def _drop_unused_inputs(trial: Manifest) -> None:
-    """Remove each input that has only a name, and that no Argo tag in the template reads."""
-    used_inputs = _INPUT_TAG.findall(json.dumps(trial))
-    may_read_any_input = "" in used_inputs  # an expression tag yields no name
-    declared = trial.get("inputs", {}).get("parameters")
-    if declared and not may_read_any_input:
-        remaining_inputs = []
-        for parameter in declared:
-            has_only_a_name = parameter.keys() == {"name"}
-            if parameter["name"] in used_inputs or not has_only_a_name:
-                remaining_inputs.append(parameter)
-        trial["inputs"]["parameters"] = remaining_inputs
-
-    _drop_if_empty(trial.get("inputs", {}), "parameters")
-    _drop_if_empty(trial, "inputs")
-
-
-def _drop_if_empty(section: Manifest, key: str) -> None:
-    if not section.get(key):
-        section.pop(key, None)
-
-
-def _carries_hook_value(variable: Manifest) -> bool:
-    return str(variable["name"]).startswith("ROLLOUT_") and str(variable.get("value")).startswith("{{inputs.")
-
-
-def required_secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
-    """Return the (Secret, key) pairs that a template's pod requires, if they are safe to print in a command."""
-    pairs = []
-    for need in find_pod_dependencies(template):
-        is_printable = all(re.fullmatch(r"[-.\w]+", word) for word in (need.name, need.key))
-        if need.kind == SECRET and is_printable:
-            pairs.append((need.name, need.key))
-    return tuple(pairs)
-
-
 def _disable_user_code(site: Site, trial: Manifest) -> TrialMethod:
     """Change the template in place so that no container runs the user's code, and return the trial's method."""
     helpers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
@@ -219,11 +171,7 @@ def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -
 
 
 def _find_required_modules(template: Manifest) -> list[str] | None:
-    """Return the modules that a Python script needs.
-
-    Return None if the template is not a plain Python script, or if the pod may install further modules when it
-    runs.
-    """
+    """Return the modules that a Python script needs. None if it is no plain script, or the pod may install more."""
     script = template.get("script", {})
     command = " ".join(script.get("command", []))
     if not _PYTHON_COMMAND.fullmatch(command) or script.get("args"):
@@ -259,3 +207,51 @@ def _unguarded_imports(node: ast.AST) -> Iterator[str]:
 
 def _catches_import_errors(handler: ast.ExceptHandler) -> bool:
     return handler.type is None or bool(re.search("Import|NotFound|Exception", ast.unparse(handler.type)))
+
+
+def _drop_unused_variables(trial: Manifest) -> None:
+    """Remove the variables that only the hook's code would read.
+
+    A variable stays if the pod can refer to it, as in a `subPathExpr`.
+    """
+    main = trial.get("container") or trial.get("script", {})
+    refers_to_variables = "$(" in json.dumps(trial)
+    if "env" in main and not refers_to_variables:
+        main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
+    _drop_if_empty(main, "env")
+
+
+def _drop_unused_inputs(trial: Manifest) -> None:
+    """Remove each input that has only a name, and that no Argo tag in the template reads."""
+    used_inputs = _INPUT_TAG.findall(json.dumps(trial))
+    may_read_any_input = "" in used_inputs  # an expression tag yields no name
+    declared = trial.get("inputs", {}).get("parameters")
+    if declared and not may_read_any_input:
+        remaining_inputs = []
+        for parameter in declared:
+            has_only_a_name = parameter.keys() == {"name"}
+            if parameter["name"] in used_inputs or not has_only_a_name:
+                remaining_inputs.append(parameter)
+        trial["inputs"]["parameters"] = remaining_inputs
+
+    _drop_if_empty(trial.get("inputs", {}), "parameters")
+    _drop_if_empty(trial, "inputs")
+
+
+def _drop_if_empty(section: Manifest, key: str) -> None:
+    if not section.get(key):
+        section.pop(key, None)
+
+
+def _carries_hook_value(variable: Manifest) -> bool:
+    return str(variable["name"]).startswith("ROLLOUT_") and str(variable.get("value")).startswith("{{inputs.")
+
+
+def required_secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
+    """Return the (Secret, key) pairs that a template's pod requires, if they are safe to print in a command."""
+    pairs = []
+    for need in find_pod_dependencies(template):
+        is_printable = all(re.fullmatch(r"[-.\w]+", word) for word in (need.name, need.key))
+        if need.kind == SECRET and is_printable:
+            pairs.append((need.name, need.key))
+    return tuple(pairs)

@@ -44,6 +44,7 @@ from workflows.manifests.argo.isolated import isolate_hera_context
 from workflows.manifests.argo.key_order import move_name_keys_first
 from workflows.manifests.argo.pinning import pin_step_defaults
 from workflows.manifests.argo.steps import (
+    CLUSTER_INPUTS,
     FIXED_STEP_INPUTS,
     INITIAL_PROGRESS,
     STEP_RETRY_STRATEGY,
@@ -64,8 +65,13 @@ SIDECAR_CALL = expression_tag(f"toBase64(toJson(sprig.dict('{SIDECAR_TRIAL}', sp
 This trial must precede every step that has the sidecar. If the sidecar cannot start, such a step's pod never ends.
 """
 
-_TRIAL_TIMEOUT_SECONDS = 300
-"""The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""
+_TRIAL_TIMEOUT_SECONDS = 300  # for a trial that does not call its hook, unless the hook's timeout is shorter
+
+
+class _HookTrial(NamedTuple):
+    trial: Trial
+    hook: Hook
+    template: Manifest  # empty if the hook cannot be tried
 
 
 def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) -> list[Manifest]:
@@ -91,8 +97,15 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
     verdict = pin_step_defaults(_build_verdict_template(site, trials, drill), account)
     templates = [root, verdict]
     if tasks:
-        templates += [_build_try_template(tasks), *trial_templates]
+        dag = {"failFast": False, "tasks": tasks}
+        templates += [{"name": TRY_TEMPLATE, "inputs": inputs_section([CALL_PARAMETER]), "dag": dag}, *trial_templates]
     return [move_name_keys_first(template) for template in templates]
+
+
+def max_timeout_seconds(templates: list[Manifest]) -> int:
+    """Return the seconds that the slowest trial among these templates may take."""
+    pods = [template for template in templates if template["name"].startswith(f"{TRY_TEMPLATE}-")]
+    return max((pod["activeDeadlineSeconds"] for pod in pods), default=0)
 
 
 def _build_root_template(*, has_tasks: bool) -> Manifest:
@@ -104,17 +117,6 @@ def _build_root_template(*, has_tasks: bool) -> Manifest:
         try_step = {"name": TRY_TEMPLATE, "template": TRY_TEMPLATE, "arguments": arguments}
         steps.append(try_step | {"continueOn": {"failed": True, "error": True}})
     return {"name": TRIALS_TEMPLATE, "inputs": inputs_section([CALL_PARAMETER]), "failFast": False, "steps": [steps]}
-
-
-def _build_try_template(tasks: list[Manifest]) -> Manifest:
-    dag = {"failFast": False, "tasks": tasks}
-    return {"name": TRY_TEMPLATE, "inputs": inputs_section([CALL_PARAMETER]), "dag": dag}
-
-
-def max_timeout_seconds(templates: list[Manifest]) -> int:
-    """Return the seconds that the slowest trial among these templates may take."""
-    pods = [template for template in templates if template["name"].startswith(f"{TRY_TEMPLATE}-")]
-    return max((pod["activeDeadlineSeconds"] for pod in pods), default=0)
 
 
 @isolate_hera_context
@@ -130,8 +132,7 @@ def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
 @isolate_hera_context
 def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     """Return the template of the pod that waits for these trials and reports their results."""
-    cluster_inputs = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
-    fixed_inputs = cluster_inputs | FIXED_STEP_INPUTS | {"trials": encode_trials(trials), "drill": str(drill).lower()}
+    fixed_inputs = CLUSTER_INPUTS | FIXED_STEP_INPUTS | {"trials": encode_trials(trials), "drill": str(drill).lower()}
     parameters = required_inputs(CALL_PARAMETER)
     parameters += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
 
@@ -145,15 +146,6 @@ def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Man
 
 def _to_manifest(step: object) -> Manifest:
     return step._build_template().model_dump(mode="json", by_alias=True, exclude_none=True)  # type: ignore[attr-defined,no-any-return]
-
-
-class _HookTrial(NamedTuple):
-    """A hook, and how it is tried."""
-
-    trial: Trial
-    hook: Hook
-    template: Manifest
-    """The trial's Argo template. Empty if the hook cannot be tried."""
 
 
 def _build_hook_trials(site: Site, hook_templates: dict[str, Manifest], drill: bool) -> Iterator[_HookTrial]:

@@ -1,4 +1,4 @@
-"""The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
+"""The `checks` of the config file."""
 
 from collections.abc import Callable
 from contextlib import suppress

@@ -28,8 +28,7 @@ RESERVED_ACCOUNTS = frozenset(
     for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter", "storage-step")
 )
 """The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
-MAX_HOOK_NAME_CHARS = 40
-"""Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
+MAX_HOOK_NAME_CHARS = 40  # so that its template's name, with the prefix, stays within 63 characters
 
 
 class HookEnv(ConfigSection):

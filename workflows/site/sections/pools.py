@@ -59,22 +59,6 @@ class ImageFactory(ConfigSection):
         return {key: value for key, value in self.model_dump(mode="json", by_alias=True).items() if value}
 
 
-def sets_installer_image(patches: Iterable[str]) -> bool:
-    """Return whether a strategic patch sets `machine.install.image`, which the provider derives from the schematic."""
-    for patch in patches:
-        try:
-            documents = list(yaml.safe_load_all(patch))
-        except yaml.YAMLError:  # reported where patches are validated
-            continue
-        for document in documents:
-            value = document
-            for key in ("machine", "install", "image"):
-                value = value.get(key) if isinstance(value, dict) else None
-            if value:
-                return True
-    return False
-
-
 class Defaults(ConfigSection):
     """Default values for every pool."""
 
@@ -151,3 +135,19 @@ def _missing_key_errors(pool: object, path: KeyPath) -> Iterator[dict[str, Any]]
         value = values.get(yaml_key, values.get(field_name))
         if value is None:
             yield {"type": "missing", "loc": (*path, yaml_key), "input": pool}
+
+
+def sets_installer_image(patches: Iterable[str]) -> bool:
+    """Return whether a strategic patch sets `machine.install.image`, which the provider derives from the schematic."""
+    for patch in patches:
+        try:
+            documents = list(yaml.safe_load_all(patch))
+        except yaml.YAMLError:  # reported where patches are validated
+            continue
+        for document in documents:
+            value = document
+            for key in ("machine", "install", "image"):
+                value = value.get(key) if isinstance(value, dict) else None
+            if value:
+                return True
+    return False

@@ -1,4 +1,4 @@
-"""The `workloadRules` of a hook. Attribute docstrings become the schema and the reference page."""
+"""The `workloadRules` of a hook."""
 
 import re
 from collections.abc import Iterator

@@ -18,7 +18,6 @@ from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.gate import commands
-from guards.core.gate import commands as gate_commands
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.hosts.advice import urgent_spare_host_findings
@@ -154,8 +153,7 @@ def _overdue_messages(poll: Poll) -> Iterator[Message]:
         # Notify again if the rollout is still stuck after a machine has come or gone.
         if wait.rule == "deadlock":
             key += f" {sorted(machine.uid for machine in poll.snapshot.machines)}"
-        explain = gate_commands.explain_remedy(poll)
-        remedies = remedies_for_wait(poll, wait) or (explain,)
+        remedies = remedies_for_wait(poll, wait) or (commands.explain_remedy(poll),)
         cause = replace(wait, remedies=remedies).finding
         yield urgent_message(poll, key, cause, lead=_describe_held_since(poll))
 
@@ -176,7 +174,7 @@ def _certificate_messages(poll: Poll) -> Iterator[Message]:
 
     finding = rotation_finding(poll, rotation, active=True)
     if not finding.remedies:
-        finding = replace(finding, remedies=(gate_commands.explain_remedy(poll),))
+        finding = replace(finding, remedies=(commands.explain_remedy(poll),))
     days = (poll.now - poll.run_state.started_at) // REMINDER_INTERVAL
     yield urgent_message(poll, f"certificates {rotation.is_late} {days}", finding)
 
@@ -187,7 +185,7 @@ def _stall_message(poll: Poll, verdict: Verdict, last_event: str) -> Message:
     causes = "".join(f"; {describe_suspected_hooks(hooks)}" for hooks in suspected_hooks)
     lead = f"No progress for {format_duration(poll.parameters.stuck_after)} (last: {last_event}{causes})."
 
-    suggestions = (*suggest_remedies(poll, active=True), gate_commands.inspect_machines_remedy(poll))
+    suggestions = (*suggest_remedies(poll, active=True), commands.inspect_machines_remedy(poll))
     state = Finding(rule="", text=verdict.message, remedies=suggestions, summary=summarize_unavailable(poll.machines))
     return urgent_message(poll, f"stuck {last_event}", state, *verdict.findings, lead=lead)
 
@@ -197,7 +195,7 @@ def _describe_held_since(poll: Poll) -> str:
 
 
 def wait_step_alarms(poll: Poll) -> Iterator[Message]:
-    """Yield every alarm that applies at this poll. The sender delivers each key only once."""
+    """Yield the alarms of the `wait` step that apply at this poll."""
     machines = exclude_deleting(poll.snapshot.machines)
     down = [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
     for machine in down:
@@ -247,10 +245,7 @@ def _should_be_up(machine: Machine, poll: Poll) -> bool:
 
 
 def _failure_date(machine: Machine) -> str:
-    """Return the day on which the machine failed, as YYYY-MM-DD.
-
-    The time of day is left out, so that a machine that fails repeatedly is reported only once a day.
-    """
+    """Return the day on which the machine failed, so that one that fails repeatedly is reported only once a day."""
     # `ready_since` is the last change of the Ready condition, also if that change was to False.
     failed_at = machine.ready_since or machine.created_at
     return f"{failed_at:%F}"

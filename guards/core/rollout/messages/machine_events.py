@@ -26,13 +26,8 @@ class MachineObservation:
     state: MachineState
     scope: str
     pool: str | None
-    wait_reason: str = ""
-    """What the machine waits for, such as "no node yet". Empty if it is Ready or its state is unknown."""
-    created_at: datetime | None = None
-    """The Machine's creation time.
-
-    This field and `ready_at` are set only for a new Machine that is Ready. Otherwise both are None.
-    """
+    wait_reason: str = ""  # such as "no node yet"; empty if it is Ready or its state is unknown
+    created_at: datetime | None = None  # this and `ready_at` are set only for a new Machine that is Ready
     ready_at: datetime | None = None
 
 
@@ -121,11 +116,9 @@ def replacement_events(
 
     Unused permits are reported by separate events.
     """
-    open_before = {
-        replacement.name: replacement for replacement in before.replacements if replacement.removal_started_at
-    }
-    open_after = {replacement.name: replacement for replacement in after.replacements if replacement.removal_started_at}
-    latest_by_name = {replacement.name: replacement for replacement in tracked_records(poll).replacements}
+    open_before = {record.name: record for record in before.replacements if record.removal_started_at}
+    open_after = {record.name: record for record in after.replacements if record.removal_started_at}
+    latest_by_name = {record.name: record for record in tracked_records(poll).replacements}
 
     opened_or_closed = set(open_before).symmetric_difference(open_after)
     for name in sorted(opened_or_closed):

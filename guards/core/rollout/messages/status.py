@@ -30,8 +30,7 @@ from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration
 
 _MAX_REASONS_PER_POOL = 3
-_ALL_POOLS_KEY = ""
-"""The pool key of a check that applies to every pool."""
+_ALL_POOLS_KEY = ""  # the pool key of a check that applies to every pool
 
 
 def describe_rollout(poll: Poll) -> str:
@@ -136,10 +135,7 @@ def _storage_warning(poll: Poll) -> list[str]:
 
 
 def no_workers_note(poll: Poll) -> list[str]:
-    """Return the note "no MachineDeployments" if the run should include workers (scope `all`) but the Cluster has none.
-
-    This keeps the operator from overlooking that they are missing.
-    """
+    """Return a note if the scope is `all` but the Cluster has no workers, so that the operator does not overlook it."""
     lacks_workers = poll.parameters.scope is Scope.ALL and not poll.snapshot.pools_in_scope(Scope.WORKERS)
     return ["no MachineDeployments"] if lacks_workers else []
 

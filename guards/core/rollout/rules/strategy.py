@@ -19,37 +19,6 @@ _QUOTED_NUMBER = re.compile(r"\d{1,5}")
 _NO_SURGE_REMEDY = safe_remedy("set maxSurge to 0 in git")
 
 
-def resolve_machine_count(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
-    """Convert maxSurge or maxUnavailable to a machine count as Cluster API does.
-
-    Return None if the value is neither a number nor a percentage.
-
-    `default` applies if the value is absent. A percentage of `replicas` is rounded up if `up` is set, and down
-    otherwise.
-    """
-    if value is None:
-        return default
-    if isinstance(value, int):
-        return value
-    if _PERCENTAGE.fullmatch(value):
-        machines = int(value.removesuffix("%")) * replicas / 100
-        return math.ceil(machines) if up else math.floor(machines)
-    if _QUOTED_NUMBER.fullmatch(value):
-        return int(value)
-    return None
-
-
-def _describe_value(value: int | str | None, default: int) -> str:
-    return f"absent (means {default})" if value is None else repr(value)
-
-
-def _describe_count(machines: int | None, pool: Pool) -> str:
-    """Return the text that follows a setting's value in a message, such as ` = 2 of 8` after `'25%'`."""
-    if machines is None:
-        return ", neither a number nor a percentage"
-    return f" = {machines} of {pool.replicas}"
-
-
 def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
     """Yield a finding for each setting of the pool's strategy that does not suit a cluster without a spare machine.
 
@@ -113,12 +82,36 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
         )
 
 
-def check_pool_size(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
-    """Yield a finding if the control plane has fewer than three machines.
+def resolve_machine_count(value: int | str | None, replicas: int, default: int, *, up: bool) -> int | None:
+    """Convert maxSurge or maxUnavailable to a machine count as Cluster API does, or None if it is invalid.
 
-    A single machine cannot be replaced without a spare server. With two, etcd tolerates no failure, so two are accepted
-    only if `allow_two` is set.
+    `default` applies if the value is absent. A percentage of `replicas` is rounded `up`, or else down.
     """
+    if value is None:
+        return default
+    if isinstance(value, int):
+        return value
+    if _PERCENTAGE.fullmatch(value):
+        machines = int(value.removesuffix("%")) * replicas / 100
+        return math.ceil(machines) if up else math.floor(machines)
+    if _QUOTED_NUMBER.fullmatch(value):
+        return int(value)
+    return None
+
+
+def _describe_value(value: int | str | None, default: int) -> str:
+    return f"absent (means {default})" if value is None else repr(value)
+
+
+def _describe_count(machines: int | None, pool: Pool) -> str:
+    """Return the text that follows a setting's value in a message, such as ` = 2 of 8` after `'25%'`."""
+    if machines is None:
+        return ", neither a number nor a percentage"
+    return f" = {machines} of {pool.replicas}"
+
+
+def check_pool_size(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
+    """Yield a finding if the control plane has fewer than three machines. `allow_two` accepts two."""
     problem = f"replicas is {pool.replicas}, must be 3 or more"
     if pool.replicas < 2:
         text = f"{problem}: a single machine needs a spare to be replaced"

@@ -29,8 +29,7 @@ from guards.core.verdict import Wait
 from guards.parameters import Scope
 from guards.shared.naming import WAIT_OVERDUE_AFTER
 
-MIN_SUSPENSION = timedelta(minutes=1)
-"""The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
+MIN_SUSPENSION = timedelta(minutes=1)  # a shorter one is not worth starting new pods
 MAX_SUSPENSIONS = 50
 """The maximum number of times that one run is suspended.
 
@@ -38,10 +37,8 @@ After that, the run waits out delays such as a soak time in a running pod. The l
 nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
 
-RECHECK_FRACTION = 0.25
-"""A blocked run is suspended for this fraction of the time that it has already waited."""
-MAX_RECHECK_INTERVAL = timedelta(hours=12)
-"""The longest time that a run stays suspended before it evaluates a failing health check again."""
+RECHECK_FRACTION = 0.25  # a blocked run is suspended for this fraction of the time that it has already waited
+MAX_RECHECK_INTERVAL = timedelta(hours=12)  # then it evaluates a failing health check again
 
 
 def find_suspending_wait(poll: Poll, step_scope: Scope) -> Wait | None:
@@ -129,9 +126,7 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
     causes = _blocking_waits(poll, waits)
     if not causes or not poll.run_state.workflow.holds_semaphore:
         return None
-    if held_duration(poll) < WAIT_OVERDUE_AFTER:
-        return None
-    if _is_any_machine_down_or_missing(poll):
+    if held_duration(poll) < WAIT_OVERDUE_AFTER or _is_any_machine_down_or_missing(poll):
         return None
 
     cause = causes[0]

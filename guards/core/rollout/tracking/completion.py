@@ -32,12 +32,10 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 
+# What one status message names. The rest are only counted.
 MAX_NAMED_POOLS = 5
-
 MAX_NAMED_MACHINES = 4
-"""How many machines a status message names in one list. The rest are only counted."""
-MAX_REASONS_LENGTH = 640
-"""The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
+MAX_REASONS_LENGTH = 640  # split among the machines that it names
 
 
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
@@ -78,6 +76,26 @@ def _finished_scopes(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_cluster_unreachable(poll.snapshot):
         yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
+
+
+ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
+"""The condition for completing the control plane or the workers: all their machines are up to date and available.
+
+It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
+"""
+
+
+def done_since(poll: Poll, scope: Scope) -> datetime | None:
+    """Return since when all machines of `scope` have been up to date and available.
+
+    None if they are not, or if that state is too recent to be confirmed.
+    """
+    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_in_scope(scope)):
+        return None
+
+    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
+    min_duration = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
+    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, min_duration)
 
 
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
@@ -160,6 +178,14 @@ def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
 
 
+def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
+    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
+    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
+    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
+        return True
+    return bool(outdated_machines_in(snapshot, pool))
+
+
 def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
     """Return why the topology controller may still change the pool; empty if it will not."""
     topology = snapshot.cluster.topology
@@ -192,6 +218,17 @@ def _last_machine_change_time(snapshot: Snapshot, pool: Pool) -> datetime:
     machines = snapshot.machines_in_pool(pool)
     change_times = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
     return max(change_times, default=snapshot.server_time)
+
+
+def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
+    """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
+    transition_times = []
+    for scope in scopes:
+        for machine in snapshot.machines_in_scope(scope):
+            transition_times.append(machine.created_at)
+            if machine.ready_since is not None:
+                transition_times.append(machine.ready_since)
+    return max(transition_times, default=None)
 
 
 def _describe_unavailable(machines: list[Machine]) -> list[str]:
@@ -245,45 +282,6 @@ def describe_machine_wait(machine: Machine) -> str:
         return f"no node yet: {machine.waiting_for_node_message}" if machine.waiting_for_node_message else "no node yet"
     reason = machine.ready_reason or "no Ready condition yet"
     return reason + cause
-
-
-ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
-"""The condition for completing the control plane or the workers: all their machines are up to date and available.
-
-It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
-"""
-
-
-def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return since when all machines of `scope` have been up to date and available.
-
-    None if they are not, or if that state is too recent to be confirmed.
-    """
-    if any(is_settling_after_update(machine, poll) for machine in poll.snapshot.machines_in_scope(scope)):
-        return None
-
-    # A machine may still reboot after an in-place update, so that needs a longer period than the default.
-    min_duration = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
-    return ROLLOUT_COMPLETE.confirmed_since(poll, scope, min_duration)
-
-
-def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
-    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
-        return True
-    return bool(outdated_machines_in(snapshot, pool))
-
-
-def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
-    """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
-    transition_times = []
-    for scope in scopes:
-        for machine in snapshot.machines_in_scope(scope):
-            transition_times.append(machine.created_at)
-            if machine.ready_since is not None:
-                transition_times.append(machine.ready_since)
-    return max(transition_times, default=None)
 
 
 def summarize_unavailable(machines: Iterable[Machine]) -> str:

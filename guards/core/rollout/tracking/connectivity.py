@@ -31,12 +31,8 @@ from guards.core.run_state import RunState
 from guards.parameters import SCOPES
 
 STALE_LIMIT = timedelta(seconds=60)
-"""How long a machine keeps its last known Ready value once its Ready condition is out of date.
-
-After that, the machine counts as not Ready.
-"""
-WORKLOAD_OUTAGE_LIMIT = timedelta(minutes=10)
-"""The longest outage of the workload API that a run waits for."""
+"""How long a machine keeps its last known Ready value once its Ready condition is out of date."""
+WORKLOAD_OUTAGE_LIMIT = timedelta(minutes=10)  # the longest outage of the workload API that a run waits for
 
 RECOVERY_PERIOD = timedelta(seconds=60)
 """How long the workload cluster must be reachable again before an outage counts as over.
@@ -71,11 +67,7 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as down when deciding to fail a run or to refuse a new one.
-
-    A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
-    cluster's API.
-    """
+    """Return whether the machine counts as down when deciding to fail a run or to refuse a new one."""
     return not counts_as_ready(machine, poll) and not is_explained_by_outage(machine, poll.run_state)
 
 
@@ -179,10 +171,7 @@ def note_stale_machines(poll: Poll) -> RunState:
 
 
 def note_outage(poll: Poll) -> RunState:
-    """Return the run state, updated with the start or end of a workload cluster outage.
-
-    An outage ends only once the cluster has been reachable without interruption for a minute (`RECOVERY_PERIOD`).
-    """
+    """Record the start or the end of an outage. It ends after `RECOVERY_PERIOD` without interruption."""
     run_state = poll.run_state
     now = poll.now
     if is_cluster_unreachable(poll.snapshot):
@@ -197,10 +186,7 @@ def note_outage(poll: Poll) -> RunState:
 
 
 def note_last_known_state(poll: Poll) -> RunState:
-    """Return the run state, updated with each machine's last known readiness and availability.
-
-    Call this after `note_outage`, which records whether the workload cluster is reachable.
-    """
+    """Record each machine's last known readiness and availability. Call this after `note_outage`."""
     run_state = poll.run_state
     not_available = find_unavailable_machines(poll.snapshot)
     scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_in_scope(scope)]

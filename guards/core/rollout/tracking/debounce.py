@@ -15,23 +15,12 @@ from guards.parameters import Scope
 class SustainedCondition:
     """A condition that counts only once it has held for a minimum number of consecutive polls and a minimum time."""
 
-    name: str
-    """The key under which the run state records how long this condition has been true."""
+    name: str  # its key in the run state's streaks
     find_groups: Callable[[Poll], Iterator[str]]
-    """A function that tests the condition at one poll, and yields the name of each group of machines that meets it.
-
-    An example of a condition is "the rollout is complete". A group is the control plane, the workers, or the machines
-    that share an unavailability budget.
-    """
+    """Yields each group that meets the condition at one poll: a scope, or the machines that share a budget."""
     min_polls: int
-    """In how many consecutive polls the condition must be true."""
     min_duration: timedelta
-    """For how long the condition must be true."""
-    polls_faster_in_every_step: bool = False
-    """Whether every step polls faster while the condition is being confirmed.
-
-    If False, only the step that supervises the affected machines does so.
-    """
+    polls_faster_in_every_step: bool = False  # while it is being confirmed; otherwise only the affected scope's step
 
     def confirmed_since(self, poll: Poll, group: str, min_duration: timedelta | None = None) -> datetime | None:
         """Return when this condition became true for the group. None if it has not lasted long enough to count.
@@ -44,10 +33,7 @@ class SustainedCondition:
         return None
 
     def is_being_confirmed(self, poll: Poll, scope: Scope) -> bool:
-        """Return whether this condition is true now, but has not lasted long enough to count.
-
-        Only the machines of `scope` are examined, unless `polls_faster_in_every_step` is set.
-        """
+        """Return whether this condition is true now, but has not lasted long enough to count."""
         for name, group in poll.run_state.condition_streaks:
             is_relevant = name == self.name and (self.polls_faster_in_every_step or group == scope)
             if is_relevant and self.confirmed_since(poll, group) is None:

@@ -23,8 +23,7 @@ from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 
-_ALREADY_GONE = ""
-"""The value of `Handover.deleting_uid` if the old machine was gone before the handover was noticed."""
+_ALREADY_GONE = ""  # `Handover.deleting_uid` if the old machine was gone before the handover was noticed
 
 
 def note_handover(poll: Poll) -> RunState:
@@ -38,10 +37,7 @@ def note_handover(poll: Poll) -> RunState:
 
 
 def tolerated_starting_machine(poll: Poll) -> Machine | None:
-    """Return the new control-plane machine that is still starting while the next old one is being deleted.
-
-    The unavailability budget tolerates this for a limited time. None if there is no such machine or that time is over.
-    """
+    """Return the starting machine of a handover, or None if there is none or the budget no longer tolerates it."""
     pair = _find_deleting_and_down(poll)
     handover = poll.run_state.handover
     if pair is None or handover is None:
@@ -56,10 +52,7 @@ def tolerated_starting_machine(poll: Poll) -> Machine | None:
 
 
 def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
-    """Return how much longer a new control-plane machine may keep starting while the next old one is being deleted.
-
-    Zero or less if the time is up.
-    """
+    """Return how much longer the handover is tolerated. Zero or less if the time is up."""
     return poll.parameters.handover_grace - (poll.now - handover.started_at)
 
 

@@ -38,10 +38,7 @@ def is_pool_outside_rollout(poll: Poll, pool_pin: PinnedPool) -> bool:
 
 
 def count_filled_replicas(pool_pin: PinnedPool) -> int:
-    """Return the pool's replicas, without those of a scale-up that have not had a Ready machine yet.
-
-    For example, right after scaling from 3 to 5 the result is 3. It becomes 4 when the first added machine is Ready.
-    """
+    """Return the replicas without a scale-up's unfilled ones: 3 after scaling from 3 to 5, then 4 once one is Ready."""
     return pool_pin.replicas - pool_pin.unfilled_replicas
 
 
@@ -54,11 +51,7 @@ def _has_old_machines(snapshot: Snapshot, pool: Pool) -> bool:
 
 
 def note_pinned_pools(poll: Poll) -> RunState:
-    """Record each newly seen pool's generation, replicas and strategy, and return the updated run state.
-
-    For a pool that is already recorded, update details such as how many of its replicas have had a Ready machine. Call
-    `note_milestones` first, because it records which machines have been Ready.
-    """
+    """Pin each newly seen pool, and update the others. Call `note_milestones` first: it notes what has been Ready."""
     previous_pins = poll.run_state.pinned_pools
     is_any_replacing = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = _required_pins(previous_pins, is_any_replacing=is_any_replacing)
@@ -79,12 +72,9 @@ def _required_pins(pins: Mapping[str, PinnedPool], *, is_any_replacing: bool) ->
 
 
 def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
-    """Record a pool's generation, replicas and strategy when the run first sees the pool.
+    """If the pool is short of machines, it may be scaling up or replacing a machine.
 
-    If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
-    was started to roll out this pool.
-
-    `is_any_replacing` says whether any pool of the cluster is replacing machines.
+    The run assumes a replacement if it was started to roll out this pool.
     """
     is_first_poll = not poll.run_state.pinned_pools
     is_idle = not is_replacing(poll, pool)
@@ -100,10 +90,7 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
 
 
 def create_pinned_pool(pool: Pool) -> PinnedPool:
-    """Return a record of the pool's generation, replicas and strategy, which must not change during a run.
-
-    A new record assumes that the pool is rolling out and is not scaling up.
-    """
+    """Return a new pin, which assumes that the pool is rolling out and is not scaling up."""
     return PinnedPool(
         kind=pool.kind,
         name=pool.name,

@@ -38,8 +38,7 @@ EXCUSED_PERIOD = timedelta(minutes=2)
 If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
 """
 
-CHECK_KEY_PREFIX = "check "
-"""The prefix of a health check's key in `RunState.suspected_hooks_by_wait`."""
+CHECK_KEY_PREFIX = "check "  # of a health check's key in `RunState.suspected_hooks_by_wait`
 
 
 def with_preparations(poll: Poll) -> Poll:
@@ -70,15 +69,17 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
         if previous and previous.is_stale:
             repeat_count += 1
 
-        preparation = Preparation(
-            round_number=round_.number,
-            hooks_description=_describe_hooks(round_),
-            started_at=now,
-            hold_measured_since=now,
-            repeat_count=repeat_count,
-            workload_baseline=find_baseline(poll, round_.machine_name),
+        yield (
+            round_.machine_name,
+            Preparation(
+                round_number=round_.number,
+                hooks_description=_describe_hooks(round_),
+                started_at=now,
+                hold_measured_since=now,
+                repeat_count=repeat_count,
+                workload_baseline=find_baseline(poll, round_.machine_name),
+            ),
         )
-        yield round_.machine_name, preparation
 
 
 def _describe_hooks(round_: Round) -> str:
@@ -218,17 +219,17 @@ def _remaining_suspects(poll: Poll) -> dict[str, str]:
 
 def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
     """Return what keeps the machine from its permit. A hold is returned as a `Wait` too."""
-    for turn in plan(poll):
-        for removal in turn.removals:
-            if removal in turn.allowed_removals:
+    for pool_plan in plan(poll):
+        for removal in pool_plan.removals:
+            if removal in pool_plan.allowed_removals:
                 continue
             if not any(machine.name == machine_name for machine in removal.machines):
                 continue
 
-            if waits := [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]:
+            if waits := [wait for wait in pool_plan.waits if wait.delayed_machines_text == removal.key]:
                 return waits
-            if turn.blocking_finding and turn.blocking_finding.rule:
-                return [Wait(turn.blocking_finding.rule, turn.blocking_finding.text)]
+            if pool_plan.blocking_finding and pool_plan.blocking_finding.rule:
+                return [Wait(pool_plan.blocking_finding.rule, pool_plan.blocking_finding.text)]
             return []
     return []
 

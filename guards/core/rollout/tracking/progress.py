@@ -31,34 +31,14 @@ from guards.core.run_state import RunState
 from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
 
-MAX_NAMED_EVENTS = 8
-"""How many events a progress message names. The rest are only counted."""
+MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted
 
 MAX_LOST_MACHINES = 1
-"""How many new machines in a row may fail or be deleted before the pool is considered stuck in a replacement loop.
-
-Beyond this number, creating another machine no longer counts as rollout progress.
-"""
-
-
-def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
-    """Return the lifecycle stage that the machine is in."""
-    if machine.deleting_since is not None:
-        return LifecycleStage.DELETING
-    if machine.ready_status is Ready.TRUE:
-        return LifecycleStage.READY
-    if machine.node_name:
-        return LifecycleStage.HAS_A_NODE
-    if machine.infrastructure_ready:
-        return LifecycleStage.INFRASTRUCTURE_READY
-    return LifecycleStage.CREATED
+"""How many new machines in a row may fail or be deleted before creating another no longer counts as progress."""
 
 
 def note_milestones(poll: Poll) -> RunState:
-    """Return the run state, updated with the furthest lifecycle stage of each machine, such as Ready.
-
-    Also record when the control plane and the workers each last made progress.
-    """
+    """Record each machine's furthest lifecycle stage, and when each scope last made progress."""
     run_state = poll.run_state
     milestones = {}
     for machine in poll.snapshot.machines:
@@ -81,6 +61,18 @@ def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetim
     return Milestone(
         machine_name=machine.name, scope=machine.scope, stage=reached, reached_at=now, pool_name=machine.pool
     )
+
+
+def lifecycle_stage_of(machine: Machine) -> LifecycleStage:
+    if machine.deleting_since is not None:
+        return LifecycleStage.DELETING
+    if machine.ready_status is Ready.TRUE:
+        return LifecycleStage.READY
+    if machine.node_name:
+        return LifecycleStage.HAS_A_NODE
+    if machine.infrastructure_ready:
+        return LifecycleStage.INFRASTRUCTURE_READY
+    return LifecycleStage.CREATED
 
 
 def _describe_progress(poll: Poll, milestones: Mapping[str, Milestone], scope: Scope) -> str:
@@ -135,18 +127,14 @@ def _has_advanced(poll: Poll, before: Milestone | None, after: Milestone) -> boo
 def note_attempts(poll: Poll) -> RunState:
     """Count the machines that each pool has created since its rollout last advanced, to detect a replacement loop.
 
-    This must run before `note_milestones`. That function records every machine as seen, after which none would look
-    new.
+    This must run before `note_milestones`, after which no machine would look new.
     """
     attempts = {pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools}
     return replace(poll.run_state, attempts_by_pool=attempts)
 
 
 def count_lost_machines(poll: Poll, pool: Pool) -> int:
-    """Count the new machines that failed since the pool's rollout last made progress.
-
-    Every machine created in that period counts as failed, unless it is still starting.
-    """
+    """Count the machines that were created since the pool's rollout last advanced, and are not still starting."""
     attempts = poll.run_state.attempts_by_pool.get(pool.uid)
     if attempts is None:
         return 0
@@ -154,11 +142,7 @@ def count_lost_machines(poll: Poll, pool: Pool) -> int:
 
 
 def _is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether the pool is in a replacement loop, so that yet another machine is no progress.
-
-    That is the case once more than `MAX_LOST_MACHINES` new machines in a row have failed. One more failure is allowed
-    if `milestone` shows that the latest machine became Ready.
-    """
+    """Return whether yet another machine is no progress. One more failure is allowed if the latest became Ready."""
     limit = MAX_LOST_MACHINES
     if milestone.stage is LifecycleStage.READY:
         limit += 1
@@ -166,11 +150,7 @@ def _is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
 
 
 def _count_backlog(poll: Poll, pool: Pool) -> int:
-    """Return how much work the pool's rollout has left.
-
-    This is the sum of two counts: outdated machines that are not being deleted yet, and replicas that lack a Ready,
-    up-to-date machine.
-    """
+    """Count the outdated machines that are not being deleted, plus the replicas without a Ready, up-to-date machine."""
     living = _living_machines(poll, pool)
     outdated_count = sum(bool(machine.outdated_reasons) for machine in living)
     up_to_date = [machine for machine in living if not (machine.outdated_reasons or machine.in_place_update_message)]
@@ -214,10 +194,9 @@ def _living_machines(poll: Poll, pool: Pool) -> list[Machine]:
 
 
 def last_progress_if_stalled(poll: Poll, scope: Scope) -> Progress | None:
-    """Return the rollout's last progress event if the rollout has stalled, or else None.
+    """Return the rollout's last progress if there has been none for `stuckAfter`, or else None.
 
-    Stalled means no progress for as long as the parameter `stuckAfter` specifies. An intentional wait is not a stall.
-    Neither is a controller's back-off before it retries a removal.
+    An intentional wait is not a stall. Neither is a controller's back-off before it retries a removal.
     """
     stuck_after = poll.parameters.stuck_after
     last_progress = poll.run_state.last_progress_by_scope[scope]
@@ -250,11 +229,7 @@ def _has_machine_down_for(poll: Poll, scope: Scope, duration: timedelta) -> bool
 
 
 def progress_and_timeout(poll: Poll, scope: Scope) -> tuple[Progress, timedelta]:
-    """Return the rollout's most recent progress, and how long the step may go without further progress.
-
-    `scope` is the control plane or the workers. Progress in whatever `scope` waits for also counts: for example,
-    control-plane progress keeps the workers step from timing out.
-    """
+    """Return the latest progress of `scope` or of what it waits for, and how long the step may go without more."""
     scopes = scopes_to_await(poll, scope)
     pools = [pool for pool in poll.snapshot.pools if pool.scope in scopes]
     settle_time = max((_settle_time(poll, pool) for pool in pools), default=timedelta(0))

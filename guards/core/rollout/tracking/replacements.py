@@ -16,8 +16,7 @@ from guards.core.poll import Poll, is_ready, may_be_starting
 from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.run_state import RunState
 
-MAX_STORED_POOLS = 50
-"""The maximum number of pools whose durations are stored in the Lease. The most recently rolled out are kept."""
+MAX_STORED_POOLS = 50  # in the Lease; the most recently rolled out are kept
 
 
 def note_replacements(poll: Poll) -> RunState:
@@ -48,18 +47,12 @@ def is_new_in_run(machine: Machine, poll: Poll) -> bool:
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is still starting.
-
-    A machine that has a Node but a stale status does not count as starting, because it may have become Ready long ago.
-    """
+    """A machine that has a Node but a stale status is not starting, because it may have become Ready long ago."""
     return may_be_starting(machine, poll) and not (machine.node_name and machine.is_status_stale)
 
 
 def _count_replaced(pool: Pool, poll: Poll) -> int:
-    """Count the pool's machines that this run has seen replaced.
-
-    A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
-    """
+    """Count the pool's new Ready machines that take the place of an old one. Those of a scale-up do not."""
     living = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.deleting_since is None]
     new_machines = [machine for machine in living if is_new_in_run(machine, poll)]
     old_count = len(living) - len(new_machines)

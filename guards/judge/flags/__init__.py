@@ -1,1 +1,0 @@
-"""The rule that no Kubernetes component is given a flag or a feature gate with which it does not start."""
