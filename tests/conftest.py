@@ -24,7 +24,7 @@ pytest_plugins = ["tests.support.selection"]
 
 
 WATCHED = frozenset(("api", "lease", "talos", "remediation", "simulator", "signals"))
-"""Names of the test folders that plant secrets and are therefore checked for leaks."""
+"""Names of the test folders that plant secrets and are therefore checked for leaks, with their subfolders."""
 
 
 # No Hypothesis deadline: the time an example takes only reflects the load of the computer.
@@ -70,7 +70,8 @@ def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 
 def is_watched(item: pytest.Item) -> bool:
-    return item.path.parent.name in WATCHED and item.path.name != "test_canary.py"
+    folders = item.path.relative_to(item.config.rootpath).parent.parts
+    return not WATCHED.isdisjoint(folders) and item.path.name != "test_canary.py"
 
 
 @pytest.fixture(autouse=True)

@@ -4,10 +4,10 @@ bug in the product.
 
 import pytest
 
-from tests.system.cluster.api import Object
-from tests.system.cluster.management import LabFailed, played_well, wait_for_lab
-from tests.system.cluster.recording import Recording
-from tests.system.cluster.remediating import is_born_with
+from tests.system.cluster.stuck_machines.remediating import is_born_with
+from tests.system.cluster.support.api import Object
+from tests.system.cluster.support.management import LabFailed, played_well, wait_for_lab
+from tests.system.cluster.support.recording import Recording
 
 HUNG = {"born": '{"node":"hung"}', "node": "hung"}
 

@@ -6,7 +6,7 @@ Each cluster has one mutex, so that its runs execute one at a time. Argo lists i
     holder: NAMESPACE/WORKFLOW            if a whole Workflow holds it
     holder: NAMESPACE/WORKFLOW/NODE-ID    if only one of its templates does
 
-Argo does not document these formats, so tests/system/cluster/gate/test_library.py checks them against a real Argo.
+Argo does not document these formats, so tests/system/cluster/gate/hooks/test_library.py checks them on a real Argo.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,5 +1,6 @@
-"""The precondition `disruptionBudgets`. tests/system/cluster/test_disruption_budgets.py compares it with the Eviction
-API.
+"""The precondition `disruptionBudgets`.
+
+tests/system/cluster/preconditions/test_disruption_budgets.py compares it with the Eviction API.
 """
 
 from collections.abc import Iterator

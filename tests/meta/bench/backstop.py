@@ -10,8 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from guards.shared.naming import permit_name
-from tests.meta.bench.homelab import BULK, homelab
-from tests.meta.bench.management import Namespaced
+from tests.meta.bench.stand_ins.homelab import BULK, homelab
+from tests.meta.bench.stand_ins.management import Namespaced
 from tests.meta.bench.table import ROOT, Row, Sizes
 from tests.support.cli.fakeapi import kubeconfig
 from tests.support.export.fleets import METAL

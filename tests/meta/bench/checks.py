@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import closing
 
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode_checks
-from tests.meta.bench.homelab import homelab
-from tests.meta.bench.management import Management
+from tests.meta.bench.stand_ins.homelab import homelab
+from tests.meta.bench.stand_ins.management import Management
 from tests.meta.bench.table import ROOT, Row, Sizes
 from tests.support.api.faulty import Faulty, reply
 

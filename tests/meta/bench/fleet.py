@@ -6,8 +6,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 
-from tests.meta.bench.homelab import MACHINES, homelab
-from tests.meta.bench.management import Management
+from tests.meta.bench.stand_ins.homelab import MACHINES, homelab
+from tests.meta.bench.stand_ins.management import Management
 from tests.meta.bench.table import ROOT, Row, Sizes
 from tests.support.kube.served import Objects
 

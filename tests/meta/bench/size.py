@@ -10,10 +10,10 @@ from guards.core.rounds import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.parameters import Parameters
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
-from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
 from tests.meta.bench.large_cluster import pools
+from tests.meta.bench.stand_ins.argo_nodes import ROOK, LongRun, packed
+from tests.meta.bench.stand_ins.workload import VOLUMES, Workload
 from tests.meta.bench.table import ROOT, Row, Sizes
-from tests.meta.bench.workload import VOLUMES, Workload
 
 HOOKS = {
     "one hook": ([], ["smoke-test"]),

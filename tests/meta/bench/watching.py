@@ -15,9 +15,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Event
 
-from tests.meta.bench.homelab import CONTROL_PLANES, DEPLOYMENTS, MACHINES, SETS, rolling
-from tests.meta.bench.management import Management
 from tests.meta.bench.program import Program
+from tests.meta.bench.stand_ins.homelab import CONTROL_PLANES, DEPLOYMENTS, MACHINES, SETS, rolling
+from tests.meta.bench.stand_ins.management import Management
 from tests.meta.bench.table import Row, Sizes
 from tests.support.api.kubeconfigs import kubeconfig
 

@@ -9,7 +9,7 @@ from guards.core.gate.conditions.replacement_times import estimate_total_time
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rounds import bytes_per_machine
 from guards.shared.storage import encode_storage
-from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
+from tests.meta.bench.stand_ins.argo_nodes import ROOK, LongRun, packed
 from tests.support.gate.polls import OLD, make_poll
 from tests.support.hooks.argo import Hooked
 from tests.support.rollouts.lab import Lab

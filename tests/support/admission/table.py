@@ -1,6 +1,6 @@
 """What the gate's admission policy rejects and admits.
 
-tests/system/cluster/test_gate_cases.py plays every case on a real API server, and
+tests/system/cluster/policies/test_gate_cases.py plays every case on a real API server, and
 tests/guards/simulator/test_admission_cases.py those that the simulator can express.
 """
 

@@ -15,9 +15,10 @@ import pytest
 from ci.cluster import lifecycle, network, pods
 from ci.cluster.settings import KUBECONFIG
 from ci.image.build import build
-from tests.system.cluster import durations, remediating
-from tests.system.cluster.management import SITE, TALOS_LAB, Management
-from tests.system.cluster.stage import Scenario, Stage
+from tests.system.cluster import durations
+from tests.system.cluster.stuck_machines import remediating
+from tests.system.cluster.stuck_machines.stage import Scenario, Stage
+from tests.system.cluster.support.management import SITE, TALOS_LAB, Management
 from workflows import export
 from workflows.site import load
 

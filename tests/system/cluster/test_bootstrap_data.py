@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.system.cluster.management import Management, Run
-from tests.system.cluster.recording import Recording, recording
+from tests.system.cluster.support.management import Management, Run
+from tests.system.cluster.support.recording import Recording, recording
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

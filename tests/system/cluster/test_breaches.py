@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.system.cluster.labs import roll_and_submit
-from tests.system.cluster.management import HOOK, LabFailed, Management, Run, wait_for, wait_for_lab
-from tests.system.cluster.recording import Recording, is_ready, recording
-from tests.system.cluster.remediating import CONTROL_PLANE, annotate, born_late, machines, wait_for_word
+from tests.system.cluster.stuck_machines.remediating import CONTROL_PLANE, annotate, born_late, machines, wait_for_word
+from tests.system.cluster.support.labs import roll_and_submit
+from tests.system.cluster.support.management import HOOK, LabFailed, Management, Run, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import Recording, is_ready, recording
 
 pytestmark = pytest.mark.cluster("capi")
 

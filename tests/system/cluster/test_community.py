@@ -18,9 +18,9 @@ from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.simulator import etcd_faults
 from tests.support.admission.case import LEAVING
-from tests.system.cluster.admission import Answer, path_of, until
-from tests.system.cluster.api import Object
-from tests.system.cluster.community import (
+from tests.system.cluster.support.admission import Answer, path_of, until
+from tests.system.cluster.support.api import Object
+from tests.system.cluster.support.community import (
     METAL_MACHINES,
     STRICT,
     TALOS_KINDS,
@@ -29,8 +29,8 @@ from tests.system.cluster.community import (
     crds_in,
     stored_version,
 )
-from tests.system.cluster.management import wait_for
-from tests.system.cluster.private_api import private_api
+from tests.system.cluster.support.management import wait_for
+from tests.system.cluster.support.private_api import private_api
 
 pytestmark = pytest.mark.cluster("tools")
 

@@ -24,9 +24,9 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.local_volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
 from tests.support.connect.sites import SCALE, check, config, hooks
-from tests.system.cluster.crds import schemaless
-from tests.system.cluster.management import wait_for
-from tests.system.cluster.private_api import issuing_tokens, private_api
+from tests.system.cluster.support.crds import schemaless
+from tests.system.cluster.support.management import wait_for
+from tests.system.cluster.support.private_api import issuing_tokens, private_api
 from workflows.cli import app
 from workflows.connect.accounts import READER_ACCOUNT, required_accounts
 from workflows.connect.objects import ACCESS_LABEL

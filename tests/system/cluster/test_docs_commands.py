@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from tests.system.cluster.management import ROOT, Management
+from tests.system.cluster.support.management import ROOT, Management
 from workflows.doctor.catalogue import CHECKS
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

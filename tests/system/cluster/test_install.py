@@ -23,16 +23,21 @@ from ci.image import debian
 from tests.support import registry
 from tests.support.export.examples import blocks, commands
 from tests.support.release import Shell, new_shell, released
-from tests.system.cluster.credentials import talosconfig
-from tests.system.cluster.gate.event_bus import connect_trigger, private_bus, start_argo_events
-from tests.system.cluster.gate.judge import judging
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
-from tests.system.cluster.gate.layout import KUBEADM
-from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
-from tests.system.cluster.interrupted import commit_and_cut_power, revert_a_bad_release, stop_a_rollout, triggered_run
-from tests.system.cluster.management import Management, Run, played_well, wait_for
-from tests.system.cluster.stand_in import stand_in
+from tests.system.cluster.gate.support.event_bus import connect_trigger, private_bus, start_argo_events
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.gate.support.layout import KUBEADM
+from tests.system.cluster.gate.support.provision import without_installation
+from tests.system.cluster.support.credentials import talosconfig
+from tests.system.cluster.support.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
+from tests.system.cluster.support.interrupted import (
+    commit_and_cut_power,
+    revert_a_bad_release,
+    stop_a_rollout,
+    triggered_run,
+)
+from tests.system.cluster.support.management import Management, Run, played_well, wait_for
+from tests.system.cluster.support.stand_in import stand_in
 from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
 from workflows.site import load

@@ -18,8 +18,8 @@ from guards.kube.api.connect import connect
 from guards.simulator import Simulation
 from guards.simulator.wire.render import render
 from tests.support.connect.clusters import item, registered
-from tests.system.cluster.crds import schemaless
-from tests.system.cluster.private_api import issuing_tokens, private_api
+from tests.system.cluster.support.crds import schemaless
+from tests.system.cluster.support.private_api import issuing_tokens, private_api
 from tests.system.cluster.test_connect import create, kubectl
 from workflows.cli import app
 

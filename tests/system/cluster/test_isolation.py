@@ -8,7 +8,7 @@ import pytest
 
 from ci.cluster import network, processes
 from ci.cluster.settings import API_SERVICE, BRIDGE, KUBECONFIG, NETNS, NODE, NODE_IP, POD_CIDR, TALOS_SUBNET
-from tests.system.cluster.management import Management
+from tests.system.cluster.support.management import Management
 
 pytestmark = pytest.mark.cluster("pods")
 

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.support.export.encrypted import encrypted
-from tests.system.cluster.management import ROOT, Management, Object
+from tests.system.cluster.support.management import ROOT, Management, Object
 from workflows.site import load
 
 pytestmark = pytest.mark.cluster("capi")

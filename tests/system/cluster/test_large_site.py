@@ -8,8 +8,8 @@ import pytest
 
 from guards.shared.naming import UPDATE_IN_PROGRESS
 from tests.support.export.fleets import fleet
-from tests.system.cluster.large_site import Server, exported
-from tests.system.cluster.private_api import private_api
+from tests.system.cluster.support.large_site import Server, exported
+from tests.system.cluster.support.private_api import private_api
 from workflows.site import Site
 
 pytestmark = [pytest.mark.cluster("api"), pytest.mark.deep]

@@ -12,8 +12,8 @@ from ci.cluster.settings import BIN
 from guards.shared.naming import PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.simulator import faults
 from tests.support.rollouts.lab import Lab
-from tests.system.cluster.crds import schemaless
-from tests.system.cluster.private_api import private_api
+from tests.system.cluster.support.crds import schemaless
+from tests.system.cluster.support.private_api import private_api
 
 pytestmark = pytest.mark.cluster("tools")
 

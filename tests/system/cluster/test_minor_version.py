@@ -15,9 +15,9 @@ import pytest
 from ci.cluster.record import cleaned
 from ci.cluster.settings import pins
 from tests.support.export.lua import health
-from tests.system.cluster.labs import roll
-from tests.system.cluster.management import ROOT, Management, Object, wait_for, wait_for_lab
-from tests.system.cluster.recording import Recording, is_ready, recording
+from tests.system.cluster.support.labs import roll
+from tests.system.cluster.support.management import ROOT, Management, Object, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import Recording, is_ready, recording
 from workflows.manifests.argocd import MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE_HEALTH
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

@@ -14,10 +14,10 @@ import pytest
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
 from tests.support.core import builders
-from tests.system.cluster.labs import newer, ready, roll, roll_and_submit
-from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
-from tests.system.cluster.recording import Recording, is_ready, recording
-from tests.system.cluster.remediating import annotate, born_late, machines, note
+from tests.system.cluster.stuck_machines.remediating import annotate, born_late, machines, note
+from tests.system.cluster.support.labs import newer, ready, roll, roll_and_submit
+from tests.system.cluster.support.management import SITE, Management, Object, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import Recording, is_ready, recording
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.labs import roll_and_submit
-from tests.system.cluster.management import Management, Object, Run, wait_for, wait_for_lab
-from tests.system.cluster.recording import Recording, recording
-from tests.system.cluster.remediating import wait_for_word
-from tests.system.cluster.test_remediation_refusals import out_of_sight
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.stuck_machines.remediating import wait_for_word
+from tests.system.cluster.stuck_machines.test_remediation_refusals import out_of_sight
+from tests.system.cluster.support.labs import roll_and_submit
+from tests.system.cluster.support.management import Management, Object, Run, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import Recording, recording
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

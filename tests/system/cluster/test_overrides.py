@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
-from tests.system.cluster.gate.provision import provisioned
-from tests.system.cluster.management import ROOT, Management, wait_for
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.gate.support.provision import provisioned
+from tests.system.cluster.support.management import ROOT, Management, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from ci.cluster import lab
-from tests.system.cluster.labs import ready
-from tests.system.cluster.management import Management, Object, wait_for, wait_for_lab
-from tests.system.cluster.recording import is_ready
-from tests.system.cluster.test_access import as_token
+from tests.system.cluster.policies.test_access import as_token
+from tests.system.cluster.support.labs import ready
+from tests.system.cluster.support.management import Management, Object, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import is_ready
 
 pytestmark = pytest.mark.cluster("capi")
 

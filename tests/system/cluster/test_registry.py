@@ -10,7 +10,7 @@ from ci.image import debian
 from ci.image.__main__ import push
 from ci.image.build import build_for
 from tests.support import registry
-from tests.system.cluster.management import Management
+from tests.system.cluster.support.management import Management
 
 pytestmark = [pytest.mark.cluster("pods"), pytest.mark.deep]
 

@@ -9,9 +9,9 @@ import pytest
 
 from guards.core.history import Ended
 from guards.kube.argo.history import read_history
-from tests.system.cluster.labs import ready, roll_and_submit
-from tests.system.cluster.management import Management, Object, Run, wait_for, wait_for_lab
-from tests.system.cluster.recording import Recording, is_ready, recording
+from tests.system.cluster.support.labs import ready, roll_and_submit
+from tests.system.cluster.support.management import Management, Object, Run, wait_for, wait_for_lab
+from tests.system.cluster.support.recording import Recording, is_ready, recording
 from workflows.live.run import parse_run
 from workflows.report.slots import build_slots
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.system.cluster.labs import labs, roll_and_submit
-from tests.system.cluster.management import Management, Run
-from tests.system.cluster.recording import Recording, is_ready, recording
+from tests.system.cluster.support.labs import labs, roll_and_submit
+from tests.system.cluster.support.management import Management, Run
+from tests.system.cluster.support.recording import Recording, is_ready, recording
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ci.cluster.gitops import NAMESPACE
-from tests.system.cluster.management import Management, Object, wait_for
+from tests.system.cluster.support.management import Management, Object, wait_for
 
 
 @dataclass(frozen=True)

@@ -13,9 +13,9 @@ import pytest
 
 from ci.cluster import lifecycle, network, pods
 from ci.cluster.settings import KUBECONFIG, pins
-from tests.system.cluster.gate.judge import judging
-from tests.system.cluster.gate.lab import CLUSTER, Lab
-from tests.system.cluster.management import TALOS_LAB, Management
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CLUSTER, Lab
+from tests.system.cluster.support.management import TALOS_LAB, Management
 from tests.system.gitops import provision
 from tests.system.gitops.argocd import ArgoCd
 from tests.system.gitops.flux import Flux, reconciling

@@ -14,7 +14,7 @@ from pathlib import Path
 from threading import Thread
 
 from ci.cluster.settings import BIN
-from tests.system.cluster.management import Management, Object, wait_for
+from tests.system.cluster.support.management import Management, Object, wait_for
 
 SOURCES = {"GitRepository": "gitrepositories", "OCIRepository": "ocirepositories", "Bucket": "buckets"}
 

@@ -5,9 +5,9 @@ import secrets
 from dataclasses import dataclass
 
 from ci.cluster.settings import ROOT
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
-from tests.system.cluster.gate.verdict import condition
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.gate.support.verdict import condition
+from tests.system.cluster.support.management import wait_for
 from tests.system.gitops.argocd import ArgoCd
 from tests.system.gitops.repository import Repository
 

@@ -9,10 +9,10 @@ import yaml
 from ci.cluster import gitops
 from ci.cluster.lab import manifest
 from tests.support.export.examples import CREATE_APPLICATIONS, EXAMPLES, PATCH_HEALTH_CHECKS
-from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB
-from tests.system.cluster.gate.verdict import is_available
-from tests.system.cluster.labs import without_surplus
-from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, ENDED, WEB
+from tests.system.cluster.gate.support.verdict import is_available
+from tests.system.cluster.support.labs import without_surplus
+from tests.system.cluster.support.management import SITE, Management, Object, wait_for, wait_for_lab
 from tests.system.gitops.argocd import ArgoCd
 from tests.system.gitops.flux import Flux
 from tests.system.gitops.installation import REPLICAS

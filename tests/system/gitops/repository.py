@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ci.cluster.settings import ROOT, environment
-from tests.system.cluster.management import LONGEST, Object
+from tests.system.cluster.support.management import LONGEST, Object
 
 
 def install_wheel(folder: Path) -> Path:

@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.system.cluster.gate.lab import CP, WEB
-from tests.system.cluster.management import Run, wait_for
+from tests.system.cluster.gate.support.lab import CP, WEB
+from tests.system.cluster.support.management import Run, wait_for
 from tests.system.gitops.installation import PERMIT, Installation
 
 pytestmark = pytest.mark.gitops

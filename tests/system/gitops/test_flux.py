@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.cluster.gate.faults import permits_unused
-from tests.system.cluster.gate.judge import judging
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
-from tests.system.cluster.management import Object, wait_for
+from tests.system.cluster.gate.support.faults import permits_unused
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.support.management import Object, wait_for
 from tests.system.gitops import provision
 from tests.system.gitops.flux import Flux
 from tests.system.gitops.installation import PERMIT

@@ -11,7 +11,7 @@ import yaml
 from ci.cluster.settings import BIN
 from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object
-from tests.system.cluster.management import ROOT
+from tests.system.cluster.support.management import ROOT
 
 pytestmark = pytest.mark.gitops
 

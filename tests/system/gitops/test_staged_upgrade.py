@@ -15,9 +15,9 @@ import yaml
 
 from ci.cluster import gitops, network
 from ci.cluster.settings import ROOT, node_ip
-from tests.system.cluster.gate.judge import judging
-from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab
-from tests.system.cluster.management import Management, Run, wait_for
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CP, ENDED, WEB, Lab
+from tests.system.cluster.support.management import Management, Run, wait_for
 from tests.system.gitops import git_server, provision
 from tests.system.gitops.argocd import ArgoCd
 from tests.system.gitops.repository import Repository

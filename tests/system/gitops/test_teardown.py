@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from ci.cluster import gitops
-from tests.system.cluster.gate.judge import judging
-from tests.system.cluster.gate.lab import CLUSTER, Lab
-from tests.system.cluster.management import Management, Object, wait_for, whoami
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CLUSTER, Lab
+from tests.system.cluster.support.management import Management, Object, wait_for, whoami
 from tests.system.gitops import provision
 from tests.system.gitops.flux import Flux
 from tests.system.gitops.installation import REPLICAS, Installation

@@ -1,5 +1,6 @@
-"""The manifests exported for `enforce` and `workerOrder`. tests/system/cluster/test_gate_cases.py tests the policy
-itself.
+"""The manifests exported for `enforce` and `workerOrder`.
+
+tests/system/cluster/policies/test_gate_cases.py tests the policy itself.
 """
 
 from pathlib import Path

@@ -1,5 +1,6 @@
-"""Tests of the `hosts` precondition on in-memory objects. tests/system/cluster/test_hosts.py runs the same cases on a
-real API server.
+"""Tests of the `hosts` precondition on in-memory objects.
+
+tests/system/cluster/preconditions/test_hosts.py runs the same cases on a real API server.
 """
 
 from collections.abc import Callable

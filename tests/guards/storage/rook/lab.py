@@ -39,9 +39,9 @@ from guards.storage.volumes import NODE, POD
 from tests.guards.storage.rook import samples
 from tests.guards.storage.rook.kubelet import kubelet, process
 from tests.guards.storage.rook.samples import NAMESPACE
-from tests.system.cluster.crds import schemaless
-from tests.system.cluster.management import wait_for
-from tests.system.cluster.private_api import private_api
+from tests.system.cluster.support.crds import schemaless
+from tests.system.cluster.support.management import wait_for
+from tests.system.cluster.support.private_api import private_api
 
 RBAC = "rbac.authorization.k8s.io"
 CHANGER = storage_secret_name(StorageKind.ROOK)

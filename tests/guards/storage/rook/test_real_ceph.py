@@ -18,7 +18,7 @@ from guards.storage.steps import Refused
 from guards.storage.volumes import NODE
 from tests.guards.storage.rook.lab import Lab, healthy_lab, host
 from tests.guards.storage.rook.samples import NAMESPACE
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.support.management import wait_for
 
 pytestmark = pytest.mark.cluster("tools")
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from tests.system.cluster.gate.lab import Lab, NewLab
-from tests.system.cluster.gate.provision import provisioned
-from tests.system.cluster.management import Management
+from tests.system.cluster.gate.support.lab import Lab, NewLab
+from tests.system.cluster.gate.support.provision import provisioned
+from tests.system.cluster.support.management import Management
 
 
 @pytest.fixture

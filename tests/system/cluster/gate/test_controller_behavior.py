@@ -5,9 +5,9 @@ import json
 import pytest
 
 from tests.support.admission.case import REVISION
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, version
-from tests.system.cluster.gate.layout import KUBEADM, TALOS, Layout
-from tests.system.cluster.management import Object, wait_for
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.support.layout import KUBEADM, TALOS, Layout
+from tests.system.cluster.support.management import Object, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

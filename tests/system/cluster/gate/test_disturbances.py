@@ -6,10 +6,10 @@ from threading import Event
 
 import pytest
 
-from tests.system.cluster.gate.faults import binding_removed, deletes_failing, permits_unused
-from tests.system.cluster.gate.lab import CP, DB, WEB, NewLab, scope_of
-from tests.system.cluster.gate.verdict import condition
-from tests.system.cluster.management import wait_for_lab
+from tests.system.cluster.gate.support.faults import binding_removed, deletes_failing, permits_unused
+from tests.system.cluster.gate.support.lab import CP, DB, WEB, NewLab, scope_of
+from tests.system.cluster.gate.support.verdict import condition
+from tests.system.cluster.support.management import wait_for_lab
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

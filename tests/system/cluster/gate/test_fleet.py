@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.cluster.gate.fleet import fleet, is_queued, nodes, slow_wipe
-from tests.system.cluster.gate.lab import CLUSTER, ENDED, WEB
-from tests.system.cluster.management import Management
+from tests.system.cluster.gate.support.fleet import fleet, is_queued, nodes, slow_wipe
+from tests.system.cluster.gate.support.lab import CLUSTER, ENDED, WEB
+from tests.system.cluster.support.management import Management
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep, pytest.mark.timeout(2400)]
 CLUSTERS, LIMIT = 10, 3

@@ -6,10 +6,10 @@ import re
 
 import pytest
 
-from tests.system.cluster.gate.extension import WAITING, updating_in_place
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, version
-from tests.system.cluster.gate.verdict import condition, is_updating, pool_of
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.gate.support.extension import WAITING, updating_in_place
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.support.verdict import condition, is_updating, pool_of
+from tests.system.cluster.support.management import wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 SETTLE_SECONDS = 90 - 5

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.gate.faults import deletes_failing, permits_unused
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab, scope_of
-from tests.system.cluster.management import Run, wait_for
+from tests.system.cluster.gate.support.faults import deletes_failing, permits_unused
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab, scope_of
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.support.management import Run, wait_for
 
 pytestmark = pytest.mark.cluster("capi")
 

@@ -4,11 +4,11 @@ ClusterClass and watch mode.
 
 import pytest
 
-from tests.system.cluster.gate.kubeadm import reconfigure
-from tests.system.cluster.gate.lab import CLUSTER, CP, DB, ENDED, WEB, Lab, NewLab, version
-from tests.system.cluster.gate.layout import KUBEADM, Layout
-from tests.system.cluster.gate.verdict import condition, pool_of
-from tests.system.cluster.management import Run, wait_for
+from tests.system.cluster.gate.support.kubeadm import reconfigure
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, DB, ENDED, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.support.layout import KUBEADM, Layout
+from tests.system.cluster.gate.support.verdict import condition, pool_of
+from tests.system.cluster.support.management import Run, wait_for
 
 pytestmark = pytest.mark.cluster("capi")
 POOLS = {CP: 3, WEB: 1, DB: 1}

@@ -6,13 +6,13 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.shared.naming import WORKFLOW_TEMPLATE
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.gate.hooked import calls, direct, hooks
-from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab
-from tests.system.cluster.gate.test_hooks import told
-from tests.system.cluster.interrupted import run_names
-from tests.system.cluster.management import Run
-from tests.system.cluster.trigger import BACKSTOP, pass_of_the_backstop
+from tests.system.cluster.gate.hooks.test_hooks import told
+from tests.system.cluster.gate.support.hooked import calls, direct, hooks
+from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.support.interrupted import run_names
+from tests.system.cluster.support.management import Run
+from tests.system.cluster.support.trigger import BACKSTOP, pass_of_the_backstop
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

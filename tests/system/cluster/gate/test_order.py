@@ -4,9 +4,9 @@ from threading import Event
 
 import pytest
 
-from tests.system.cluster.gate.faults import binding_removed
-from tests.system.cluster.gate.lab import CLUSTER, CP, DB, WEB, Lab, NewLab
-from tests.system.cluster.management import played_well, wait_for
+from tests.system.cluster.gate.support.faults import binding_removed
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, DB, WEB, Lab, NewLab
+from tests.system.cluster.support.management import played_well, wait_for
 
 pytestmark = pytest.mark.cluster("capi")
 POOLS = {CP: 3, WEB: 2, DB: 1}

@@ -10,10 +10,10 @@ import pytest
 
 from ci.cluster import api, lifecycle, processes
 from ci.cluster.settings import LOGS
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.gate.faults import permits_unused
-from tests.system.cluster.gate.lab import CP, DB, WEB, Lab, NewLab, scope_of
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.gate.support.faults import permits_unused
+from tests.system.cluster.gate.support.lab import CP, DB, WEB, Lab, NewLab, scope_of
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.support.management import wait_for
 from workflows.manifests.admission.validations import EXPIRED_MESSAGE
 
 pytestmark = pytest.mark.cluster("capi")

@@ -8,9 +8,9 @@ import yaml
 
 from ci.cluster import argo, images, pods
 from ci.cluster.settings import BIN, pins
-from tests.system.cluster.gate.lab import CP, NewLab
-from tests.system.cluster.gate.provision import RESTRICTED
-from tests.system.cluster.management import SITE, Management, Object, wait_for
+from tests.system.cluster.gate.support.lab import CP, NewLab
+from tests.system.cluster.gate.support.provision import RESTRICTED
+from tests.system.cluster.support.management import SITE, Management, Object, wait_for
 from workflows import sensor
 from workflows.site import JetStream, load
 

@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from tests.system.cluster.gate.lab import CLUSTER, CP, DB, WEB, Lab, NewLab
-from tests.system.cluster.gate.layout import KUBEADM, Layout
-from tests.system.cluster.gate.verdict import condition
-from tests.system.cluster.management import Management, Object, wait_for, whoami
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, DB, WEB, Lab, NewLab
+from tests.system.cluster.gate.support.layout import KUBEADM, Layout
+from tests.system.cluster.gate.support.verdict import condition
+from tests.system.cluster.support.management import Management, Object, wait_for, whoami
 
 pytestmark = pytest.mark.cluster("capi")
 

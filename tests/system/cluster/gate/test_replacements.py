@@ -8,13 +8,13 @@ import time
 import pytest
 
 from guards.shared.naming import permit_name
-from tests.system.cluster.gate.faults import no_free_host
-from tests.system.cluster.gate.kubeadm import set_node_condition
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
-from tests.system.cluster.gate.layout import KUBEADM
-from tests.system.cluster.gate.storage import CHECKED, STABLE, set_storage
-from tests.system.cluster.gate.verdict import condition
-from tests.system.cluster.management import wait_for, wait_for_lab
+from tests.system.cluster.gate.support.faults import no_free_host
+from tests.system.cluster.gate.support.kubeadm import set_node_condition
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab
+from tests.system.cluster.gate.support.layout import KUBEADM
+from tests.system.cluster.gate.support.storage import CHECKED, STABLE, set_storage
+from tests.system.cluster.gate.support.verdict import condition
+from tests.system.cluster.support.management import wait_for, wait_for_lab
 
 pytestmark = pytest.mark.cluster("capi")
 DRAIN = "pre-drain.delete.hook.machine.cluster.x-k8s.io/test"

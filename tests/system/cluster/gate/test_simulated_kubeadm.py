@@ -6,9 +6,9 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from tests.support.simulator.kubeadm import OTHER_HOOK
-from tests.system.cluster.gate.lab import CP, NewLab
-from tests.system.cluster.gate.layout import KUBEADM
-from tests.system.cluster.gate.twins import Twins
+from tests.system.cluster.gate.support.lab import CP, NewLab
+from tests.system.cluster.gate.support.layout import KUBEADM
+from tests.system.cluster.gate.support.twins import Twins
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.system.cluster.gate.lab import CP, WEB, NewLab
-from tests.system.cluster.interrupted import triggered_run
-from tests.system.cluster.management import wait_for
+from tests.system.cluster.gate.support.lab import CP, WEB, NewLab
+from tests.system.cluster.support.interrupted import triggered_run
+from tests.system.cluster.support.management import wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

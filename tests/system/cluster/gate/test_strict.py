@@ -5,10 +5,10 @@ import json
 import pytest
 
 from tests.system.cluster.gate import test_protection
-from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
-from tests.system.cluster.gate.layout import Layout
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab
+from tests.system.cluster.gate.support.layout import Layout
 from tests.system.cluster.gate.test_protection import accept, rejection
-from tests.system.cluster.management import Object, wait_for
+from tests.system.cluster.support.management import Object, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.gate.faults import back_off
-from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab, version
-from tests.system.cluster.management import LabFailed, Run, played_well, wait_for
+from tests.system.cluster.gate.support.faults import back_off
+from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab, version
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.support.management import LabFailed, Run, played_well, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 

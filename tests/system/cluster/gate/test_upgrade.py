@@ -11,13 +11,13 @@ import pytest
 
 from ci.cluster import network, pods
 from ci.image.build import build
-from tests.system.cluster.disturbed import kill_step
-from tests.system.cluster.earlier_release import LATEST, WITHOUT_EXPIRY, Release, extracted
-from tests.system.cluster.gate.faults import permits_unused
-from tests.system.cluster.gate.lab import CP, WEB, Lab, NewLab
-from tests.system.cluster.gate.provision import apply_export
-from tests.system.cluster.gate.storage import CHECKED, set_storage
-from tests.system.cluster.management import Management, Object, Run
+from tests.system.cluster.gate.support.faults import permits_unused
+from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab
+from tests.system.cluster.gate.support.provision import apply_export
+from tests.system.cluster.gate.support.storage import CHECKED, set_storage
+from tests.system.cluster.stuck_machines.disturbed import kill_step
+from tests.system.cluster.support.earlier_release import LATEST, WITHOUT_EXPIRY, Release, extracted
+from tests.system.cluster.support.management import Management, Object, Run
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 POLICY = "ValidatingAdmissionPolicy"

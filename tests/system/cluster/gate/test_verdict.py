@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.system.cluster.gate.verdict import ETCD_LEAVING, UPDATE_IN_PROGRESS, Event, Object, Verdict
+from tests.system.cluster.gate.support.verdict import ETCD_LEAVING, UPDATE_IN_PROGRESS, Event, Object, Verdict
 
 
 def resource(kind: str, name: str, parent: str, **metadata: object) -> Object:
@@ -86,5 +86,5 @@ def test_repeated_events_of_one_in_place_update_count_as_a_single_removal() -> N
 
 @pytest.mark.thorough
 def test_helper_that_detects_rollout_violations_does_not_import_the_code_under_test() -> None:
-    code = "import sys, tests.system.cluster.gate.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
+    code = "import sys, tests.system.cluster.gate.support.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[4])

@@ -1,0 +1,98 @@
+"""Play a case of the shared admission table on the real API server. Every write under test is a dry run."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from tests.support.admission.case import (
+    CHANGED,
+    COMMUNITY,
+    TOUCH,
+    Case,
+    Create,
+    Delete,
+    Installation,
+    Patch,
+    Status,
+    Subject,
+    with_uid,
+)
+from tests.system.cluster.support.admission import Answer, Gate, gated, owned_by, path_of, until
+from tests.system.cluster.support.api import Object
+from tests.system.cluster.support.management import Management
+
+ACCOUNTS = {
+    "kubeadm": "capi-kubeadm-control-plane-system:capi-kubeadm-control-plane-manager",
+    **dict.fromkeys(("talos", COMMUNITY), "cacppt-system:default"),
+}
+EXEMPT = {"": {}, "workers": {"machineDeployments": ["workers"]}, "cp": {"controlPlane": True}}
+STRICT = {
+    "a": {"protect": "strict", "soak": "30m", "workers": [{"name": "cloud", "soak": "0s"}]},
+    "b": {"protect": True, "soak": "30m"},
+}
+
+
+@contextmanager
+def installed(management: Management, on: Installation) -> Iterator[Gate]:
+    with gated(management, provider=on.provider, exempt=EXEMPT[on.exempt], **STRICT if on.holds else {}) as gate:
+        yield gate
+
+
+def play(gate: Gate, case: Case) -> list[Answer]:
+    """Return the answer to the case's write at each version of Cluster API."""
+    uid = "none" if isinstance(case.write, Create) else _existing(gate, case.subject)["metadata"]["uid"]
+    gate.set_status({})  # the policy would reject some changes from the previous case's status
+    gate.set_status(with_uid(case.status, uid))
+    if case.on.has_permit:
+        return [_send(gate, case, uid, version) for version in case.versions]
+    gate.must("DELETE", path_of(gate.permits[0]))
+    try:
+        until(lambda: gate.attempt("machines/a", TOUCH.body), "no params found")
+        return [_send(gate, case, uid, version) for version in case.versions]
+    finally:
+        gate.apply(gate.permits[0])
+        until(gate.probe, "gate is live")
+
+
+def _send(gate: Gate, case: Case, uid: str, version: str) -> Answer:
+    target = f"{case.subject.kind.lower()}s/{case.subject.name}"
+    match case.write:
+        case Patch(body):
+            return gate.attempt(target, body, version)
+        case Status(fields):
+            return gate.send("PATCH", gate.status_path, {"status": with_uid(fields, uid)}, dry_run="All")
+        case Delete(by_provider):
+            user = f"system:serviceaccount:{ACCOUNTS[case.on.provider]}"
+            headers = {"Impersonate-User": user, "Impersonate-Group": "system:masters"} if by_provider else {}
+            return gate.send("DELETE", gate.capi(target, version), {"dryRun": ["All"]}, header_params=headers)
+        case Create():
+            body = _manifest(gate, case.subject) | {"apiVersion": f"cluster.x-k8s.io/{version}"}
+            if version == "v1beta1":
+                reference = body["spec"]["template"]["spec"]["infrastructureRef"]
+                reference["apiVersion"] = f"{reference.pop('apiGroup')}/v1beta2"
+            return gate.send("POST", gate.capi("machinesets", version), body, dry_run="All")
+
+
+def _manifest(gate: Gate, subject: Subject) -> Object:
+    head = {"ownerReferences": owned_by(*subject.owner), "annotations": subject.annotations}
+    finalizers = {"finalizers": ["example.org/keep"]} if subject.deleting else {}
+    return gate.manifest(subject.kind, subject.name, subject.cluster, **head, **finalizers)
+
+
+def _existing(gate: Gate, subject: Subject) -> Object:
+    """Return the subject's object, after creating it if this is its first case."""
+    body = _manifest(gate, subject)
+    if (found := gate.send("GET", path_of(body))).code == 200:
+        return found.body
+    gate.set_status({})
+    gate.apply(body)
+    status: Object = dict(subject.counts)
+    if "readyReplicas" in status:
+        status["deprecated"] = {"v1beta1": {"readyReplicas": 3}}  # v1beta1 counts differently
+    if subject.conditions:
+        row = {"reason": "Test", "message": "", "lastTransitionTime": CHANGED}
+        status["conditions"] = [row | {"type": kind, "status": value} for kind, value in subject.conditions.items()]
+    if status:
+        gate.must("PATCH", f"{path_of(body)}/status", {"status": status})
+    if subject.deleting:
+        gate.must("DELETE", path_of(body))
+    return gate.must("GET", path_of(body))

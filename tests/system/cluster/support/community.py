@@ -1,0 +1,132 @@
+"""A namespace on a private API server with the Talos providers' CRDs. No controller runs: tests write every object."""
+
+import os
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, closing
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+import yaml
+
+from guards.kube.access import CLUSTER, MACHINE
+from guards.kube.api.client import Client
+from guards.kube.api.connect import connect
+from guards.kube.capi.control_planes.registry import adapter_for_provider
+from guards.simulator import LAB, Simulation
+from tests.system.cluster.support.admission import GROUP, Gate, path_of
+from tests.system.cluster.support.api import Object
+from tests.system.cluster.support.management import wait_for
+from workflows.exporter.overlay import render_overlay
+from workflows.manifests.admission import objects
+from workflows.manifests.metadata import RUNNER_ACCOUNT
+from workflows.site import Site
+
+CRDS = "CAPI_ROLLOUT_COMMUNITY_CRDS"
+TALOS_KINDS = ("TalosControlPlane", "TalosConfig", "TalosConfigTemplate")
+STRICT = [("fieldValidation", "Strict")]
+INFRASTRUCTURE = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+METAL_MACHINES = yaml.safe_load("""
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: metalmachines.infrastructure.cluster.x-k8s.io}
+spec:
+  group: infrastructure.cluster.x-k8s.io
+  names: {kind: MetalMachine, plural: metalmachines}
+  scope: Namespaced
+  versions:
+    - name: v1alpha3
+      served: true
+      storage: true
+      subresources: {status: {}}
+      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+""")
+"""A schemaless MetalMachine CRD, which suffices because only the annotations of infrastructure machines are read."""
+
+
+def crds_in(folder: Path, kinds: Iterable[str], stored_at: str) -> dict[str, Object]:
+    """Return the CRDs of these kinds whose storage version is `stored_at`, whatever their files are called."""
+    found, kinds = {}, tuple(kinds)
+    for text in (path.read_text() for path in sorted(folder.glob("*.y*ml"))):
+        if any(f"kind: {kind}\n" in text for kind in kinds):
+            for each in yaml.load_all(text, yaml.CSafeLoader):
+                if each and each["kind"] == "CustomResourceDefinition" and stored_version(each)["name"] == stored_at:
+                    each["spec"].pop("conversion", None)  # its webhook is part of the controller
+                    found[each["spec"]["names"]["kind"]] = each
+    assert found.keys() >= set(kinds), f"{folder} lacks a CRD of {set(kinds) - found.keys()} at {stored_at}"
+    return {kind: found[kind] for kind in kinds}
+
+
+def stored_version(crd: Object) -> Object:
+    return next(each for each in crd["spec"]["versions"] if each["storage"])
+
+
+def community_crds() -> dict[str, Object]:
+    if not os.environ.get(CRDS):
+        pytest.skip(f"{CRDS} does not name a folder with the community Talos providers' CRDs (ci/cluster/README.md)")
+    return crds_in(Path(os.environ[CRDS]), TALOS_KINDS, "v1beta1")
+
+
+class Lab(Gate):
+    """A test namespace with cluster `homelab` in enforce mode, configured for the community Talos providers."""
+
+    def __init__(self, kubeconfig: Path, **defaults: object) -> None:
+        super().__init__(SimpleNamespace(kubeconfig=kubeconfig), GROUP)
+        self._kubeconfig, self._uids = kubeconfig, dict[str, str]()
+        cluster = {"name": "homelab", "namespace": self.namespace, "overlay": "homelab"}
+        pool = {"version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal-1", "replicas": 3, **defaults}
+        pools = {"controlPlane": pool | {"name": "homelab-cp"}, "workers": [pool | {"name": "homelab-workers"}]}
+        self.site = Site.model_validate(
+            {
+                "argo": {"namespace": self.namespace},
+                "image": {"tag": "test"},
+                "enforce": True,
+                "controlPlaneProvider": "talos-community",
+                "clusters": [cluster | pools | {"infrastructure": INFRASTRUCTURE}],
+            }
+        )
+        (self.crd,), self.permits, (self.policy, *self.bindings) = objects.build_gate_files(self.site).values()
+        self.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}})
+
+    def exported(self, file: str) -> Object:
+        (text,) = (text for path, text in render_overlay(self.site).items() if path.name == file)
+        return yaml.safe_load(text)
+
+    def serve(self, *crds: Object) -> None:
+        """Install CRDs, and wait until discovery lists their storage versions."""
+        self.apply(*crds)
+        for spec, version in ((each["spec"], stored_version(each)["name"]) for each in crds):
+
+            def listed(spec: Object = spec, version: str = version) -> bool:
+                resources = self.send("GET", f"/apis/{spec['group']}/{version}").body.get("resources", ())
+                return any(each["name"] == spec["names"]["plural"] for each in resources)
+
+            wait_for(spec["names"]["kind"], listed, 60, 0.2)
+
+    def simulated(self, provider: str = "talos-community") -> Simulation:
+        return Simulation(timings=LAB, provider=provider, namespace=self.namespace, workers={})
+
+    def store(self, world: Simulation) -> None:
+        """Write the simulator's objects with strict field validation, so that its field paths are checked too."""
+        adapter = adapter_for_provider(world.provider)
+        metal = world.discovered("infrastructure.cluster.x-k8s.io", "MetalMachine")
+        for kind in (CLUSTER, adapter.kind, MACHINE, adapter.bootstrap, metal):
+            for item in world.list(kind, self.namespace, "", lambda item: item):
+                self._store(item)
+
+    def _store(self, item: Object) -> None:
+        was = item["metadata"]
+        head = {key: was[key] for key in ("name", "namespace", "labels", "annotations", "finalizers") if key in was}
+        head["ownerReferences"] = [each | {"uid": self._uids[each["uid"]]} for each in was.get("ownerReferences", ())]
+        self.apply({key: item[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": head})
+        status = {key: value for key, value in item.get("status", {}).items() if key != "talosConfig"}
+        stored = self.must("PATCH", f"{path_of(item)}/status", {"status": status}, query_params=list(STRICT))
+        self._uids[was["uid"]] = stored["metadata"]["uid"]
+
+    def as_runner(self) -> AbstractContextManager[Client]:
+        """Return a Kubernetes client that impersonates the ServiceAccount of the workflow's steps."""
+        config = yaml.safe_load(self._kubeconfig.read_text())
+        config["users"][0]["user"]["as"] = f"system:serviceaccount:{self.namespace}:{RUNNER_ACCOUNT}"
+        path = self._kubeconfig.with_name(self.namespace)
+        path.write_text(yaml.safe_dump(config))
+        return closing(Client(connect(str(path))))
