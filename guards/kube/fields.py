@@ -39,15 +39,11 @@ def field_error(obj: Object, problem: str, path: tuple[str, ...]) -> Malformed:
 
 
 def _quote(value: object) -> str:
-    """Return the start of a value in quotes, for an error message."""
     return repr(str(value)[:_MAX_QUOTED_CHARS])
 
 
 def get_field(obj: Object, *path: str) -> Any:
-    """Return the value at the path, or None if a part of it is absent or null.
-
-    Raise Malformed if a parent is no object.
-    """
+    """Return the value at the path, or None if any part is absent or null. Raise Malformed if a parent is no object."""
     value: Any = obj
     for depth, key in enumerate(path):
         if value is None:
@@ -199,7 +195,6 @@ def _owns_spec(manager: Object) -> bool:
 
 
 def is_deleting(obj: Object) -> bool:
-    """Return whether the object has a deletionTimestamp."""
     return get_time(obj, "metadata", "deletionTimestamp") is not None
 
 
@@ -245,7 +240,6 @@ class Owner(NamedTuple):
 
 
 def get_owner(obj: Object) -> Owner:
-    """Return the kind and UID of the object's controller."""
     reference = get_controller_ref(obj) or {}
     return Owner(get_str(reference, "kind"), get_str(reference, "uid"))
 

@@ -36,7 +36,6 @@ _COUNTS_LINE = re.compile(
     r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
     r"deleting \d+ \((?P<deleting>.*?)\), notReady \d+ \((?P<down>.*)\)"
 )
-"""A log line such as `workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)`."""
 _TRUNCATION_SUFFIX = re.compile(r" and \d+ more$")
 
 _UNSEEN_LINE = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
@@ -45,6 +44,29 @@ _MACHINE_AND_REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
 """One entry of a list such as `(w-4: no node yet, w-5: waiting for infrastructure)`."""
 _EXIT_LINE = re.compile(r"exit (?P<code>\d+): (?P<message>.*)")
 _PROVISIONING = ("waiting for infrastructure", "no node yet")
+
+
+def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
+    """Convert an earlier release's log to events, and count the replaced machines. A line without a time is a gap."""
+    trackers = _create_trackers([text for _, text in lines])
+    at = started_at
+    history: list[Event] = []
+    for time, text in lines:
+        at = time or at
+        if time is None:
+            history.append(EventsDropped(at, of=MachineChanged.type, count=0))
+            for tracker in trackers.values():
+                tracker.note_gap()
+        elif exit_line := _EXIT_LINE.fullmatch(text):
+            reason, commands = split_pause_commands(exit_line["message"])
+            rule = parse_cited_rule(reason.rstrip("."))
+            history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
+        else:
+            history += _machine_events(trackers, at, text)
+            if finding := FINDING_LINE.fullmatch(text):
+                history.append(FindingReported(at, finding["rule"], finding["text"]))
+
+    return history, sum(tracker.replaced_count for tracker in trackers.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +78,7 @@ class _MachineCounts:
     replicas: int
     deleting: list[str]
     down: list[str]
-    is_truncated: bool
-    """Whether a list ends like `and 3 more`, so that some names are missing."""
+    is_truncated: bool  # a list ends like `and 3 more`, so some names are missing
 
     @property
     def names(self) -> list[str]:
@@ -85,40 +106,12 @@ def _parse_names(listed: str) -> list[str]:
     return _TRUNCATION_SUFFIX.sub("", listed).split(", ")
 
 
-def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
-    """Convert the log lines of an older release's run to events, and count the replaced machines.
-
-    A line without a time marks a gap, where lines were dropped from the log.
-    """
-    trackers = _create_trackers([text for _, text in lines])
-    at = started_at
-    history: list[Event] = []
-    for time, text in lines:
-        at = time or at
-        if time is None:
-            history.append(EventsDropped(at, of=MachineChanged.type, count=0))
-            for tracker in trackers.values():
-                tracker.note_gap()
-        elif exit_line := _EXIT_LINE.fullmatch(text):
-            reason, commands = split_pause_commands(exit_line["message"])
-            rule = parse_cited_rule(reason.rstrip("."))
-            history.append(Ended(at, exit=int(exit_line["code"]), message=reason, commands=commands, rule=rule))
-        else:
-            history += _machine_events(trackers, at, text)
-            if finding := FINDING_LINE.fullmatch(text):
-                history.append(FindingReported(at, finding["rule"], finding["text"]))
-
-    return history, sum(tracker.replaced_count for tracker in trackers.values())
-
-
 @dataclass
 class _LogHints:
     """What the log as a whole reveals about which machines are old and which are new."""
 
-    old_machines: set[str] = field(default_factory=set)
-    """Listed as outdated or deleting."""
-    new_machines: set[str] = field(default_factory=set)
-    """Shown waiting for infrastructure or for a Node."""
+    old_machines: set[str] = field(default_factory=set)  # listed as outdated or deleting
+    new_machines: set[str] = field(default_factory=set)  # shown waiting for infrastructure or for a Node
     scopes_with_deletions: set[str] = field(default_factory=set)
 
 
@@ -261,7 +254,7 @@ def _read_known_states(previous_states: dict[str, MachineState], counts: _Machin
 
 
 def _ready_count_change(previous_states: dict[str, MachineState], current_states: dict[str, MachineState]) -> int:
-    """Return how many more of the machines in `after` are Ready than before. Negative if fewer are."""
+    """Return how many more of the machines in `current_states` are Ready than before. Negative if fewer are."""
     # A machine that no earlier line has named was Ready.
     old_states = [previous_states.get(name, MachineState.READY) for name in current_states]
     new_states = list(current_states.values())

@@ -29,11 +29,7 @@ from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_D
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 
 _PROBE = {"probe": True, "currentSets": {}}
-"""The RolloutPermit status that is sent in a dry-run update to test whether the admission policy is active.
-
-The update also detects a CRD that is too old to store replacement records, because such a CRD rejects or drops
-`currentSets`.
-"""
+"""The status that the probe writes. A CRD that is too old for replacement records rejects or drops `currentSets`."""
 _EXPIRY_PROBE = {"currentSetsExpireAt": "2000-01-01T00:00:00Z"}
 """Added to the probe to test the expiry. The policy quotes its clock only if the CRD has kept this field."""
 _POLICY_TIME = re.compile(re.escape(GATE_CLOCK_PREFIX) + r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)")
@@ -48,20 +44,16 @@ class PolicyProblem:
     """Why the admission policy is not in effect."""
 
     message: str
-    is_cache_stale: bool = False
-    """The policy's cache does not show the last write of the RolloutPermit yet."""
-    is_policy_outdated: bool = False
-    """The installed policy or CRD seems to be from an earlier release."""
+    is_cache_stale: bool = False  # the policy's cache does not show the last write of the RolloutPermit yet
+    is_policy_outdated: bool = False  # the installed policy or CRD seems to be from an earlier release
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyEnforcement:
     """What a probe has found out about the admission policy."""
 
-    inactive_reason: str | None
-    """Why the policy is not in effect, or None if it is."""
-    no_expiry_reason: str | None
-    """Why an expiry would not be enforced, or None if it would."""
+    inactive_reason: str | None  # why the policy is not in effect, or None if it is
+    no_expiry_reason: str | None  # why an expiry would not be enforced, or None if it would
     gates_delete: bool = False
     """Whether the policy holds a control-plane machine by rejecting its DELETE, where it cannot check an expiry."""
 
@@ -69,10 +61,7 @@ class PolicyEnforcement:
 def probe_policy(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> PolicyProblem | None:
     """Check that the admission policy is active. Return None if it is, or else the problem.
 
-    The check sends a dry-run write to the RolloutPermit. An active policy rejects that write, with a message that
-    quotes the RolloutPermit's resourceVersion. With `deletes`, the policy must also cover Machine deletions by the
-    control-plane provider.
-
+    With `deletes`, the policy must also cover Machine deletions by the control-plane provider.
     Raises Conflict if the RolloutPermit has changed since `gate` was read, and KubeError for other API failures.
     """
     if gate.not_found_message:

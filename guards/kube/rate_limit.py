@@ -2,33 +2,21 @@
 
 A watch event only triggers a poll. Without limits, a flapping machine or a Cluster API upgrade that touches every
 object would cause continuous relisting, and further slow an overloaded API server.
+
+Each rate is a pair of the burst size and the requests per minute.
 """
 
 import threading
 from collections.abc import Callable
 
 READ_RATE = (1, 120)
-"""The rate limit for gets, lists and new watches, as (burst size, requests per minute): two requests a second.
-
-A poll may send its requests faster. It then sleeps until the average is back within the limit.
-"""
+"""For gets, lists and new watches. A poll may be faster, and then sleeps until the average is within the limit."""
 LIST_RATE = (25, 9)
-"""The rate limit for list requests, as (burst size, requests per minute).
-
-This limit and the one for watches together allow at most 150 requests in ten minutes. The burst allowance is
-refilled whenever a machine makes progress.
-"""
+"""For lists. With `WATCH_RATE`, at most 150 requests in ten minutes. A machine's progress refills the burst."""
 WATCH_RATE = (8, 2)
-"""The rate limit for opening watches, as (burst size, requests per minute).
-
-Normally each kind's watch is reopened every five to ten minutes, but a proxy may close watches after seconds.
-"""
+"""For opening watches. Each normally lasts five to ten minutes, but a proxy may close watches after seconds."""
 INTERACTIVE_RATE = (100, 120)
-"""The rate limit for the API requests of the CLI's `watch` command, as (burst size, requests per minute).
-
-It is generous so that the latest state is shown promptly after a burst of watch events. The burst allowance is refilled
-whenever a machine makes progress.
-"""
+"""For the CLI's `watch`: generous, to show the latest state promptly. A machine's progress refills the burst."""
 
 
 class RateLimiter:
@@ -45,15 +33,11 @@ class RateLimiter:
         self._lock = threading.Lock()
 
     def set_rate(self, burst: int, per_minute: float) -> None:
-        """Set the burst size and the rate per minute for future requests."""
         self._interval = 60 / per_minute
         self._burst_seconds = (burst - 1) * self._interval
 
     def record_request(self) -> float:
-        """Count one request against the rate limit, and return how many seconds it should be delayed.
-
-        A caller that is able to wait should wait that long before sending it.
-        """
+        """Count one request, and return for how many seconds a caller that is able to wait should delay it."""
         with self._lock:
             now = self._now()
             delay = max(0.0, self._used_until - self._burst_seconds - now)
@@ -65,5 +49,5 @@ class RateLimiter:
         return max(0.0, self._used_until - self._burst_seconds - self._now())
 
     def reset(self) -> None:
-        """Reset the limiter, restoring the full burst."""
+        """Restore the full burst."""
         self._used_until = float("-inf")

@@ -2,9 +2,6 @@
 
 The exported Roles and the simulator both read them, so a request that is not listed here also fails in a simulation.
 Rights are needed in two places: in the namespace of the Workflows, and in each namespace that has Clusters.
-
-A *drill* tests a site's checks and hooks without replacing a machine. A *trial* starts a pod to see whether it can run.
-The *backstop* is the periodic job that starts the runs which Argo Events has failed to trigger.
 """
 
 from dataclasses import dataclass, replace
@@ -46,14 +43,10 @@ class RbacRule:
     group: str
     resources: tuple[str, ...]
     verbs: tuple[str, ...]
-    resource_names: tuple[str, ...] = ()
-    """The names of the objects that the rule applies to. Empty for all objects."""
+    resource_names: tuple[str, ...] = ()  # empty for all objects
 
     def allows(self, verb: str, group: str, resource: str, name: str = "") -> bool:
-        """Return whether this RBAC rule allows the request.
-
-        If the rule lists resource names, the request must name one of them.
-        """
+        """Return whether this rule allows the request. If it lists resource names, the request must name one."""
         if self.resource_names and name not in self.resource_names:
             return False
         return group == self.group and resource in self.resources and verb in self.verbs
@@ -70,53 +63,33 @@ def rbac_rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[Rba
 
 
 def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
-    """Return those of the rules that allow only reading."""
     return tuple(rule for rule in rules if set(rule.verbs).issubset(READ_VERBS))
 
 
 # In the namespace of the Workflows.
 
-
-_GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
-
-_GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), resource_names=(WORKFLOW_TEMPLATE,))
+# Every Workflow pod needs this rule, because Argo's executor reports through WorkflowTaskResults.
 _WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch"))
-"""The RBAC rule that every Workflow pod needs: Argo's executor reports through WorkflowTaskResults."""
+_GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
+_GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), resource_names=(WORKFLOW_TEMPLATE,))
 
-RUN_RULES = (
-    RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")),
-    _GET_WORKFLOWS,
-)
-"""The RBAC rules that the steps need in their Workflow's namespace: to write task results and read the Workflow."""
-
+RUN_RULES = (RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")), _GET_WORKFLOWS)
 POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
-"""The RBAC rules in the Workflows' namespace for finding out why the pod of a hook or a trial cannot start."""
-
-DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)
-"""The RBAC rules that a drill's own pods need in their Workflow's namespace."""
-
-
+"""For finding out why the pod of a hook or a trial cannot start."""
+DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)  # for a drill's own pods
 HOOK_RULES = (_WRITE_TASK_RESULTS,)
-"""The RBAC rules that a hook's pod needs."""
-
-STORAGE_STEP_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS)
-"""The RBAC rules of a storage step's pod, which ends once its Workflow has finished."""
-
+STORAGE_STEP_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS)  # its pod ends once its Workflow has finished
 SUBMITTER_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "create")), _GET_TEMPLATE)
-"""The RBAC rules that a rollout step of a user's Workflow needs, all in the Workflows' namespace."""
-
+"""For a rollout step of a user's Workflow, which needs no other rules."""
 GUARDS_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, _GET_TEMPLATE)
-"""The RBAC rules that the public guards need in the Workflows' namespace: for the settings and the Lease's holder."""
-
+"""For the public guards, which read the settings and the Lease's holder."""
 SENSOR_RULES = (RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("create",)),)
-"""The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""
-
 BACKSTOP_RUN_RULES = (
     _WRITE_TASK_RESULTS,
     RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list", "create")),
     _GET_TEMPLATE,
 )
-"""The RBAC rules that the backstop needs in the Workflows' namespace, apart from those for the settings ConfigMaps."""
+"""For the backstop, apart from its rules for the settings ConfigMaps."""
 
 
 # In each namespace that has Clusters.

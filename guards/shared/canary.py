@@ -30,10 +30,7 @@ class Canary(BaseModel):
 
 
 def pool_key(scope: str, name: str) -> str:
-    """Return the key of a pool's soak and approval settings: `workers/NAME` or `control-plane`.
-
-    The defaults for all pools are stored under the key "".
-    """
+    """Return the key of a pool's soak and approval settings: `workers/NAME` or `control-plane`."""
     return f"{scope}/{name}" if scope == "workers" else scope
 
 
@@ -44,9 +41,6 @@ def parse_canary(text: str) -> dict[str, Canary]:
 
 
 def canary_settings_for(text: str, scope: str = "", name: str = "") -> Canary:
-    """Return a pool's soak and approval settings, parsed from `text`, the value of the `canary` run parameter.
-
-    Return the defaults if the pool has no settings of its own, or if no pool is given.
-    """
+    """Return a pool's settings from the run parameter `text`, or the defaults if it has none or no pool is given."""
     by_pool = parse_canary(text)
     return by_pool.get(pool_key(scope, name)) or by_pool.get(_DEFAULTS_KEY) or Canary.model_construct()

@@ -10,23 +10,18 @@ class SourceLocation:
     """A line in a file."""
 
     path: str
-    line: int
-    """The line number, starting at 1."""
+    line: int  # starting at 1
 
 
 @dataclass(frozen=True, slots=True)
 class YamlNode:
     """A YAML value with its source location: that of its key, its list item or the start of its document."""
 
-    value: Any
-    """A scalar, or dict[str, YamlNode], or list[YamlNode]."""
+    value: Any  # a scalar, or dict[str, YamlNode], or list[YamlNode]
     place: SourceLocation
-    style: str = ""
-    """The YAML style of a scalar: a quote character, a block indicator, or "" for plain."""
-    raw_text: str = field(default="", compare=False)
-    """The original text of an unquoted boolean or number, such as `off` or `1.10`. Empty for other values."""
-    tag: str = field(default="", compare=False)
-    """A scalar's local tag, such as `!` or `!secret`, which is not part of its value. Empty if there is none."""
+    style: str = ""  # of a scalar: a quote character, a block indicator, or "" for plain
+    raw_text: str = field(default="", compare=False)  # of an unquoted boolean or number, such as `off` or `1.10`
+    tag: str = field(default="", compare=False)  # a scalar's local tag, such as `!secret`; not part of its value
 
     @property
     def is_block(self) -> bool:

@@ -6,13 +6,10 @@ from typing import TypedDict
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
 ENTRYPOINT = "rollout"
 DRILL_TEMPLATE = "capi-rollout-drill"
-ARGO_NAMESPACE = "argo"
-"""The default namespace of the WorkflowTemplate."""
+ARGO_NAMESPACE = "argo"  # the default namespace of the WorkflowTemplate
 
-SUBMITTER_ACCOUNT = "capi-rollout-submitter"
-"""The ServiceAccount with which a user's own Workflow starts runs."""
-GUARDS_ACCOUNT = "capi-rollout-guards"
-"""The ServiceAccount with which a user's own Workflow calls the public guards."""
+SUBMITTER_ACCOUNT = "capi-rollout-submitter"  # the ServiceAccount with which a user's own Workflow starts runs
+GUARDS_ACCOUNT = "capi-rollout-guards"  # the one with which it calls the public guards
 
 LOCK_NAMESPACE = "capi-rollout"
 """The namespace in the key of the per-cluster Argo mutex.
@@ -26,8 +23,7 @@ RUN_RETENTION = timedelta(days=7)
 Within this period, a missing Workflow proves that a spec change never started a run.
 """
 
-RUN_DEADLINE = "48h"
-"""The default of `argo.deadline`: Argo fails a run that takes longer."""
+RUN_DEADLINE = "48h"  # the default of `argo.deadline`: Argo fails a run that takes longer
 
 CERTIFICATE_NOTICE_PERIOD = timedelta(days=7)
 """The minimum warning time before certificates expire, which equals the lowest valid `certificatesExpiryDays`."""
@@ -51,8 +47,7 @@ It is separate because a credential in TALOS_FOLDER would also enable remediatio
 """
 
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
-TALOSCTL_PATH = f"{TALOSCTL_FOLDER}/talosctl"
-"""The path in a step's pod at which a sidecar container puts the talosctl binary."""
+TALOSCTL_PATH = f"{TALOSCTL_FOLDER}/talosctl"  # where a sidecar puts the binary in a step's pod
 
 NOTIFY_FOLDER = "/var/run/capi-rollout/notify"
 """The folder in which the notification Secrets are mounted: one subfolder per Secret, one file per key."""
@@ -64,8 +59,7 @@ AUTOSCALER_PREFIX = "cluster.x-k8s.io/cluster-api-autoscaler-node-group"
 PAUSED_ANNOTATION = "cluster.x-k8s.io/paused"
 SKIP_REMEDIATION = "cluster.x-k8s.io/skip-remediation"
 REMEDIATE_MACHINE = "cluster.x-k8s.io/remediate-machine"
-DELETE_MACHINE = "cluster.x-k8s.io/delete-machine"
-"""The annotation with which an operator marks the Machine that is to be deleted first."""
+DELETE_MACHINE = "cluster.x-k8s.io/delete-machine"  # an operator marks the Machine to be deleted first
 SKIP_DRAIN = "machine.cluster.x-k8s.io/exclude-node-draining"
 SKIP_VOLUMES = "machine.cluster.x-k8s.io/exclude-wait-for-node-volume-detach"
 SKIP_CHECKS = "machineset.cluster.x-k8s.io/skip-preflight-checks"
@@ -74,10 +68,8 @@ STABLE_CONTROL_PLANE = "ControlPlaneIsStable"
 """The name of Cluster API's preflight check that delays new workers while the control plane is being upgraded."""
 
 # This project's own annotations.
-KEY_PREFIX = "capi-rollout/"
-"""The prefix of the annotations with which operators control a run."""
-SUBMITTED_BY = f"{KEY_PREFIX}submitted-by"
-"""The Workflow annotation that records who submitted the run."""
+KEY_PREFIX = "capi-rollout/"  # of the annotations with which operators control a run
+SUBMITTED_BY = f"{KEY_PREFIX}submitted-by"  # on a Workflow
 WORKFLOW_SUBMITTER_PREFIX = "workflow/"
 """The prefix of SUBMITTED_BY if a step of a user's Workflow has submitted the run. That Workflow's name follows."""
 BACKSTOP_SUBMITTER = "cronworkflow/capi-rollout-backstop"
@@ -87,17 +79,14 @@ STOP_AFTER_MACHINE = f"{KEY_PREFIX}stop-after-machine"
 
 Its value is the Workflow's name, so that it has no effect on the copy that Resubmit makes.
 """
-HOLD_ANNOTATION = f"{KEY_PREFIX}hold"
-"""The Cluster annotation with which an operator puts the rollout on hold."""
-PAUSE_CLUSTER_PATCH = '{"spec":{"paused":true}}'
-"""The merge patch that pauses the reconciliation of all objects of a Cluster."""
+HOLD_ANNOTATION = f"{KEY_PREFIX}hold"  # on a Cluster: an operator has put the rollout on hold
+PAUSE_CLUSTER_PATCH = '{"spec":{"paused":true}}'  # a merge patch that pauses all objects of a Cluster
 
 # Cluster API's annotations for in-place updates.
 IN_PLACE_PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 UPDATE_IN_PROGRESS = f"{IN_PLACE_PREFIX}update-in-progress"
 PENDING_HOOKS = "runtime.cluster.x-k8s.io/pending-hooks"
-UPDATE_MACHINE = "UpdateMachine"
-"""The entry in a Machine's PENDING_HOOKS annotation while it is being updated in place."""
+UPDATE_MACHINE = "UpdateMachine"  # the entry in PENDING_HOOKS while a Machine is updated in place
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
@@ -108,8 +97,7 @@ The value does not matter: a change to any annotation of the pool ends the contr
 """
 
 GATE_LABEL = f"{KEY_PREFIX}gate"
-GATE_DISABLED = "disabled"
-"""The value of GATE_LABEL that excludes a Namespace from the admission policy."""
+GATE_DISABLED = "disabled"  # the value of GATE_LABEL that excludes a Namespace from the admission policy
 
 
 def permit_name(cluster: str) -> str:
@@ -128,10 +116,7 @@ def binding_name(namespace: str, cluster: str) -> str:
 
 
 def settings_configmap_name(namespace: str, cluster: str) -> str:
-    """Return the name of the ConfigMap that holds a Cluster's run parameters.
-
-    The ConfigMap exists only in large installations. Small ones embed the parameters in the WorkflowTemplate.
-    """
+    """Return the name of the ConfigMap with a Cluster's run parameters. Only large installations have one."""
     return f"capi-rollout-settings.{namespace}.{cluster}"
 
 
@@ -184,8 +169,7 @@ class RunMetadata(TypedDict):
     """The labels and annotations that identify a run in its Workflow's metadata."""
 
     labels: dict[str, str]
-    annotations: dict[str, str]
-    """The run's title and description for Argo's web interface."""
+    annotations: dict[str, str]  # the run's title and description for the Argo UI
 
 
 def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:

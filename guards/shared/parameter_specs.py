@@ -33,8 +33,6 @@ The default is validated like any value that the Workflow passes.
 _DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
-Waiver = Annotated[str, AfterValidator(validate_waiver)]
-
 
 def template_field(default: str, **options: Any) -> Any:
     """Return a field that the WorkflowTemplate sets itself, so that it is no argument of a run."""
@@ -50,11 +48,7 @@ class ParameterSpec:
     default: str | None
     choices: tuple[str, ...]
     help: str
-    is_set_by_template: bool
-    """True if the WorkflowTemplate sets this parameter itself, as it does for the run's identity.
-
-    False if a user may set it.
-    """
+    is_set_by_template: bool  # as for the run's identity; False if a user may set it
 
     @property
     def flag(self) -> str:
@@ -153,12 +147,12 @@ def parses_with(parse: Callable[[str], object]) -> AfterValidator:
 Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
 """A comma-separated list of any strings, which may be empty."""
 
+Waiver = Annotated[str, AfterValidator(validate_waiver)]
 Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
 HooksText = Annotated[str, parses_with(parse_hooks)]
 CanaryText = Annotated[str, parses_with(parse_canary)]
 
-Name = Annotated[str, AfterValidator(_validate_name)]
-"""A DNS label, such as the name of a namespace."""
+Name = Annotated[str, AfterValidator(_validate_name)]  # a DNS label, such as the name of a namespace
 Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]
 OptionalName = Annotated[str, AfterValidator(_validate_optional_name)]
 """An object's name, or "". Unlike a `Name`, it may contain dots and have up to 253 characters."""

@@ -17,20 +17,9 @@ from pydantic.alias_generators import to_snake
 
 from guards.shared.check_specs import escape_substitutions
 
-DEFAULTS_KEY = "defaults"
-"""The YAML key for default settings in the `siteValues` parameter.
-
-A top-level `defaults` applies to all clusters. A `defaults` under `canary` (soak times and approvals) applies to all
-pools.
-"""
-ALL_POOLS_KEY = "all"
-"""The key under which `hooks` lists the hooks that apply to every pool.
-
-`hooks` is a section of the `siteValues` parameter, which holds the per-cluster settings as YAML.
-"""
-
-_WILDCARD_KEY = ""
-"""What `DEFAULTS_KEY` and `ALL_POOLS_KEY` become when parsed. No cluster or pool can have this name."""
+DEFAULTS_KEY = "defaults"  # at the top level, for all clusters; under `canary`, for all pools
+ALL_POOLS_KEY = "all"  # under `hooks`, for the hooks that apply to every pool
+_WILDCARD_KEY = ""  # what both become when parsed; no cluster or pool can have this name
 
 _SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
@@ -60,10 +49,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
 
 
 def _to_parameter_text(name: str, value: Any) -> Any:
-    """Convert a list or mapping from `siteValues`, such as `checks`, to the string form of that run parameter.
-
-    Return any other value unchanged.
-    """
+    """Convert a list or mapping, such as `checks`, to the text of that run parameter. Leave other values unchanged."""
     match name, value:
         case "windows", list():
             return "; ".join(value)

@@ -52,7 +52,6 @@ DEFAULT_NAMESPACES = {
     StorageKind.CLOUDNATIVEPG: "",  # its Clusters may be in any namespace
     StorageKind.LINSTOR: "piraeus-datastore",
 }
-"""The default namespace of each system."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,10 +102,7 @@ def parse_storage(text: str) -> tuple[StorageEntry, ...]:
 
 
 def storage_step_inputs(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Return the extra inputs of each storage step by hook name: its own entry, and the common `values`.
-
-    `text` is the run parameter `storage`.
-    """
+    """Return each storage step's extra inputs by hook name: its entry of the run parameter `text`, and `values`."""
     inputs_by_hook = {}
     for entry in parse_storage(text):
         inputs_by_hook[entry.name] = {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values}

@@ -16,16 +16,14 @@ from guards.shared.durations import parse_duration
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _MAX_WINDOW_DURATION = timedelta(days=7)
 
-_DAYS_BACK = _MAX_WINDOW_DURATION.days
-"""How many days ago a window that is still open can have begun."""
+_DAYS_BACK = _MAX_WINDOW_DURATION.days  # how many days ago a window that is still open can have begun
 _DAYS_AHEAD = 14
 
 _DAY = timedelta(days=1)
 _FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _DAY_NUMBERS = {name: number % len(DAYS) for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
 _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
-_DASH = re.compile(r"[\u2010-\u2015\u2212]")
-"""The dashes that an editor or a calendar writes instead of a hyphen."""
+_DASH = re.compile(r"[\u2010-\u2015\u2212]")  # what an editor or a calendar writes instead of a hyphen
 _ZONE = re.compile(r"[A-Za-z][\w+/-]*")
 
 
@@ -40,16 +38,11 @@ class WindowOccurrence(NamedTuple):
 class Window:
     """A maintenance window that recurs on one or more days of the week."""
 
-    weekdays: tuple[int, ...]
-    """The weekdays on which the window starts, with Monday as 0."""
+    weekdays: tuple[int, ...]  # on which the window starts, with Monday as 0
     start_time: time
     duration: timedelta
     time_zone_name: str
-    has_fixed_end: bool = False
-    """Whether the window ends at a fixed local time instead of after a fixed duration.
-
-    The two differ when daylight saving time starts or ends.
-    """
+    has_fixed_end: bool = False  # it ends at a local time, not after a duration; they differ when the clocks change
 
     def occurrences_around(self, now: datetime) -> Iterator[WindowOccurrence]:
         """Yield the start and end of each occurrence of this window from a week ago until two weeks ahead.

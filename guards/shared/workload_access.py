@@ -25,8 +25,7 @@ class AccessRule:
     group: str
     resources: tuple[str, ...]
     verbs: tuple[str, ...]
-    namespace: str = ""
-    """The namespace in which the rule applies. Empty for the whole cluster."""
+    namespace: str = ""  # empty for the whole cluster
     names: tuple[str, ...] = ()
     amounts_to_admin: str = ""
     """Why this rule lets its holder take over the cluster, if it does. `connect` then asks before granting it."""

@@ -25,12 +25,9 @@ from guards.shared.located import SourceLocation, YamlNode
 
 _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
-MAX_ALIASED_VALUES = 100_000
-"""The maximum number of values that one document's aliases may expand to. Typical files have a few hundred."""
-MAX_YAML_VALUES = 3_000_000
-"""The maximum number of YAML values in one verified repository: about 50,000 manifests, ten seconds and 400 MiB."""
-MAX_YAML_DEPTH = 200
-"""The maximum nesting depth of one document. Large CustomResourceDefinitions need a fraction of it."""
+MAX_ALIASED_VALUES = 100_000  # that one document's aliases may expand to; typical files have a few hundred
+MAX_YAML_VALUES = 3_000_000  # in one verified repository: about 50,000 manifests, ten seconds and 400 MiB
+MAX_YAML_DEPTH = 200  # of one document; large CustomResourceDefinitions need a fraction of it
 
 _CORE_TAG_PREFIX = "tag:yaml.org,2002:"
 _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
@@ -39,9 +36,7 @@ _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
     "bool": (bool,),
     "null": (type(None),),
 }
-"""The allowed Python types for each YAML core tag."""
-_MAX_QUOTED_CHARS = 40
-"""How much of an invalid value an error message quotes."""
+_MAX_QUOTED_CHARS = 40  # of an invalid value in an error message
 
 _CONSTANTS: dict[str, Any] = {
     **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
@@ -79,39 +74,6 @@ class InvalidYaml(Exception):
     def __init__(self, place: SourceLocation, reason: str) -> None:
         super().__init__(reason)
         self.place = place
-
-
-def _syntax_error(event: Any, reason: str) -> yaml.MarkedYAMLError:
-    return yaml.composer.ComposerError(None, None, reason, event.start_mark)
-
-
-def _translate_syntax_error(error: yaml.MarkedYAMLError, text: str, path: str, line_offset: int) -> InvalidYaml:
-    """Convert PyYAML's error about `text`, which begins after `line_offset` lines of the file `path`."""
-    line_index = _find_error_line(error)
-    place = SourceLocation(path, line_offset + line_index + 1)
-    parts = (error.context, error.problem, _whitespace_hint(text, line_index))
-    return InvalidYaml(place, " ".join(part for part in parts if part))
-
-
-def _find_error_line(error: yaml.MarkedYAMLError) -> int:
-    """Return the line to report for a syntax error, counted from 0."""
-    mark = error.problem_mark
-    if error.context and re.search("quoted|flow", error.context):
-        # An unclosed quote or bracket is detected far below, so report where it opens.
-        mark = error.context_mark
-    assert mark is not None
-    return mark.line
-
-
-def _whitespace_hint(text: str, line_index: int) -> str:
-    """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
-    lines = text.split("\n", line_index + 1)
-    nearby = lines[max(line_index - 1, 0) : line_index + 1]
-    if any(re.match(" *\t", line) for line in nearby):
-        return "(a tab is used for indentation; use spaces)"
-    if any("\xa0" in line for line in nearby):
-        return "(there is a no-break space, U+00A0; use a space)"
-    return ""
 
 
 class ValueQuota:
@@ -160,10 +122,8 @@ class _DocumentBuilder:
         self._max_size = max_size
         self._path = path
         self._line_offset = line_offset
-        self._anchors: dict[str, _Anchor | None] = {}
-        """The anchors by name. None while an anchor is still being parsed."""
-        self.size = 0
-        """The number of values so far, with all aliases expanded."""
+        self._anchors: dict[str, _Anchor | None] = {}  # None while an anchor is still being parsed
+        self.size = 0  # the number of values so far, with all aliases expanded
         self._aliased_values = 0
         self._depth = 0
 
@@ -330,3 +290,36 @@ def _parse_integer(text: str) -> Any:
         return int(digits, 8 if _OCTAL.fullmatch(digits) else 0)
     except ValueError:
         return text
+
+
+def _syntax_error(event: Any, reason: str) -> yaml.MarkedYAMLError:
+    return yaml.composer.ComposerError(None, None, reason, event.start_mark)
+
+
+def _translate_syntax_error(error: yaml.MarkedYAMLError, text: str, path: str, line_offset: int) -> InvalidYaml:
+    """Convert PyYAML's error about `text`, which begins after `line_offset` lines of the file `path`."""
+    line_index = _find_error_line(error)
+    place = SourceLocation(path, line_offset + line_index + 1)
+    parts = (error.context, error.problem, _whitespace_hint(text, line_index))
+    return InvalidYaml(place, " ".join(part for part in parts if part))
+
+
+def _find_error_line(error: yaml.MarkedYAMLError) -> int:
+    """Return the line to report for a syntax error, counted from 0."""
+    mark = error.problem_mark
+    if error.context and re.search("quoted|flow", error.context):
+        # An unclosed quote or bracket is detected far below, so report where it opens.
+        mark = error.context_mark
+    assert mark is not None
+    return mark.line
+
+
+def _whitespace_hint(text: str, line_index: int) -> str:
+    """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
+    lines = text.split("\n", line_index + 1)
+    nearby = lines[max(line_index - 1, 0) : line_index + 1]
+    if any(re.match(" *\t", line) for line in nearby):
+        return "(a tab is used for indentation; use spaces)"
+    if any("\xa0" in line for line in nearby):
+        return "(there is a no-break space, U+00A0; use a space)"
+    return ""

@@ -24,14 +24,11 @@ DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-repli
 
 @dataclass(frozen=True, slots=True)
 class PermitRevision:
-    """One version of the RolloutPermit in the simulated API server's history.
-
-    `status` is None if the object was deleted.
-    """
+    """One version of the RolloutPermit in the simulated API server's history."""
 
     written_at_second: float
     resource_version: int
-    status: Object | None
+    status: Object | None  # None if the object was deleted
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,8 +36,7 @@ class Grants:
     """The permits and overrides that are in effect for one request."""
 
     permits: list[Object]
-    overrides: Object
-    """The overrides by KIND/NAME."""
+    overrides: Object  # by KIND/NAME
 
     def allow_removal(self, machine: MachineRecord) -> bool:
         """Return whether an unused entry names this control-plane Machine."""
@@ -69,29 +65,18 @@ class Admission:
         """Take two clocks: the elapsed simulated seconds, and the API server's wall-clock time."""
         self._seconds = seconds
         self._wall_clock = wall
-        self.is_expiry_enforced = True
-        """False for the policy of an earlier release, which ignores every expiry."""
-        self.has_binding = False
-        """Whether the policy has a binding, and so is in effect."""
-        self.gates_delete = False
-        """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
-        self.pre_terminate_hook = ETCD_HOOK
-        """The pre-terminate hook of the provider whose DELETE is gated."""
+        self.is_expiry_enforced = True  # False for an earlier release's policy, which ignores every expiry
+        self.has_binding = False  # without one, the policy is not in effect
+        self.gates_delete = False  # whether deletion is gated too, as for community Talos and kubeadm
+        self.pre_terminate_hook = ETCD_HOOK  # of the provider whose DELETE is gated
         self.exempt_pool_names: set[str] = set()
-        """The names of the pools that the simulated admission policy does not gate."""
-        self.held = ScaleDownGatedPools()
-        """The pools whose scale-down needs a permit too."""
-        self.cache_lag_seconds = 0.0
-        """Seconds until admission sees a write to the RolloutPermit."""
+        self.held = ScaleDownGatedPools()  # the pools whose scale-down needs a permit too
+        self.cache_lag_seconds = 0.0  # until admission sees a write to the RolloutPermit
         self.frozen_revision: PermitRevision | None = None
         """The revision at which the API server's cache is stuck, or None. Assign `cached_revision` to freeze it."""
-        self.permit_revisions: list[PermitRevision] = []
-        """Every write to the RolloutPermit, oldest first."""
+        self.permit_revisions: list[PermitRevision] = []  # every write, oldest first
         self.should_store_write: Callable[[ObjectRecord], bool] = lambda record: True
-        """Called when a write that needs a permit is admitted. Tests use it to delay the write.
-
-        It returns whether the write is stored now.
-        """
+        """Called when a write that needs a permit is admitted. Tests return False to delay the write."""
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
@@ -134,10 +119,7 @@ class Admission:
         return self._apply_binding(self._is_ungated(machine.owner, grants))
 
     def admits_replicas(self, machine_set: MachineSetRecord, replicas: int, ready: int = 0) -> bool:
-        """Return whether the controller may scale the MachineSet to `replicas`.
-
-        `ready` is its number of Ready machines.
-        """
+        """Return whether the controller may scale the MachineSet, which has `ready` Ready machines, to `replicas`."""
         if not self._needs_permit_to_scale(machine_set, replicas):
             return self._apply_binding(is_valid=True)
 
@@ -163,9 +145,8 @@ class Admission:
     def admits_switch_to(self, pool: PoolRecord, machine_set: str) -> bool:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached_revision.status or {}
-        recorded_set_name = status.get("currentSets", {}).get(
-            pool.name, machine_set
-        )  # without an entry, any set will do
+        # Without an entry, any set will do.
+        recorded_set_name = status.get("currentSets", {}).get(pool.name, machine_set)
         if recorded_set_name == machine_set:
             return self._apply_binding(is_valid=True)
         may_switch = self._is_ungated(pool, self._unexpired_grants()) or self._current_sets_expired(status)

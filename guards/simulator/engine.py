@@ -16,10 +16,8 @@ class Engine:
 
     def __init__(self, start: datetime) -> None:
         self.start = start
-        self.elapsed_seconds = 0.0
-        """The simulated seconds since `start`."""
-        self._queue: list[tuple[float, int, Action]] = []
-        """A heap of (due second, sequence number, action)."""
+        self.elapsed_seconds = 0.0  # simulated, since `start`
+        self._queue: list[tuple[float, int, Action]] = []  # a heap of (due second, sequence number, action)
         self._sequence_number = 0
 
     def now(self) -> datetime:

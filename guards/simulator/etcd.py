@@ -26,15 +26,9 @@ class EtcdMember:
     """One member of the simulated etcd cluster. It joins as a learner, and is then promoted to a voter."""
 
     id: int
-    machine: MachineRecord
-    """The machine that runs this etcd member.
-
-    The field stays set after the machine is deleted. A member whose machine is gone is called stale.
-    """
-    name: str
-    """The member's name. Empty until the member has started."""
-    address: str
-    """The peer address: the address that the machine had when the member was added."""
+    machine: MachineRecord  # stays set after the machine is deleted; the member is then called stale
+    name: str  # empty until the member has started
+    address: str  # the peer address, which the machine had when the member was added
     is_learner: bool = True
 
     @property
@@ -50,10 +44,7 @@ class QuorumLoss:
     voter_uids: frozenset[str]
     running_uids: frozenset[str]
     taken_down_uids: frozenset[str]
-    """The Machine UIDs of the etcd voters that were healthy until an API client rebooted or deleted them.
-
-    This includes voters that have since been removed from etcd.
-    """
+    """The voters that were healthy until an API client rebooted or deleted them, even if they have left etcd since."""
 
 
 class Etcd:
@@ -62,13 +53,9 @@ class Etcd:
     def __init__(self, uid: Callable[[str, str], str], now: Callable[[], datetime]) -> None:
         self.members: list[EtcdMember] = []
         self.leader_id = _NO_LEADER
-        """The leader's member ID, or `_NO_LEADER`."""
-        self.alarms: list[str] = []
-        """Active alarms, such as `NOSPACE of member 1a2b`."""
+        self.alarms: list[str] = []  # such as `NOSPACE of member 1a2b`
         self.first_quorum_loss: QuorumLoss | None = None
-        """The state at the first loss of quorum, or None if quorum was never lost."""
-        self.removes_stale_members = True
-        """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
+        self.removes_stale_members = True  # whether the provider removes the members of deleted machines
         self._uid = uid
         self._now = now
         self._taken_down_uids: set[str] = set()
@@ -185,7 +172,6 @@ class Etcd:
             self._taken_down_uids.add(machine.uid)
 
     def record_reboot_finished(self, machine: MachineRecord) -> None:
-        """Record that the machine is back from its reboot."""
         self._taken_down_uids.discard(machine.uid)
 
     def was_quorum_lost_by(self, uids: Collection[str]) -> bool:

@@ -21,6 +21,18 @@ PROBE_GRACE_SECONDS = 50.0
 """Seconds without contact until RemoteConnectionProbe turns False (--remote-connection-grace-period)."""
 
 
+def get_machine_and_node(world: World, name: str) -> tuple[MachineRecord, Node]:
+    machine = get_machine(world, name)
+    assert machine.node is not None, f"Machine {name} has no Node yet"
+    return machine, machine.node
+
+
+def get_machine(world: World, name: str) -> MachineRecord:
+    machine = world.machine(name)
+    assert machine is not None, f"there is no Machine {name}"
+    return machine
+
+
 def cut_power(world: World, name: str) -> None:
     """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
     machine, _ = get_machine_and_node(world, name)
@@ -34,12 +46,6 @@ def not_ready(world: World, name: str, message: str = "container runtime is down
     node.status = "False"
     node.message = message
     machine_status.update_machine_status(world, machine)
-
-
-def get_machine_and_node(world: World, name: str) -> tuple[MachineRecord, Node]:
-    machine = get_machine(world, name)
-    assert machine.node is not None, f"Machine {name} has no Node yet"
-    return machine, machine.node
 
 
 def fail_talos_api(world: World, name: str, why: NoAnswerReason | None) -> None:
@@ -60,13 +66,6 @@ def set_talos_stage(world: World, name: str, stage: str) -> None:
 def set_reboot_fault(world: World, name: str, fault: RebootFault | None) -> None:
     """Make reboot requests to this machine fail in the given way. None clears the fault."""
     get_machine(world, name).talos_api_faults.reboot_fault = fault
-
-
-def get_machine(world: World, name: str) -> MachineRecord:
-    """Return the Machine with this name, which must exist."""
-    machine = world.machine(name)
-    assert machine is not None, f"there is no Machine {name}"
-    return machine
 
 
 def cut_workload_api(world: World) -> None:
@@ -125,14 +124,12 @@ def add_stuck_hook(world: World, name: str) -> None:
 
 
 def annotate_machine(world: World, name: str, key: str, value: str = "") -> None:
-    """Set an annotation on a Machine."""
     machine = get_machine(world, name)
     machine.annotations[key] = value
     world.touch(machine)
 
 
 def annotate_cluster(world: World, key: str, value: str) -> None:
-    """Set an annotation on the Cluster."""
     world.cluster.annotations[key] = value
     world.touch(world.cluster)
 
@@ -169,7 +166,6 @@ def pause(world: World, kind: str, name: str) -> None:
 
 
 def resume(world: World, kind: str, name: str) -> None:
-    """Unpause the object."""
     record = world.find(kind, name)
     assert record is not None, f"there is no {kind} {name}"
     if record is world.cluster:

@@ -23,13 +23,9 @@ class ObjectRecord:
     generation: int = 1
     observed_generation: int = 1
     resource_version: int = 0
-    """The object's resourceVersion."""
-    omitted_status_parts: frozenset[str] = frozenset()
-    """Parts of the status that API responses omit, to simulate incomplete objects."""
-    deleted: datetime | None = None
-    """The object's deletionTimestamp."""
-    status: dict[str, object] = field(default_factory=dict)
-    """The status that the object's controller last wrote, as plain counters and strings."""
+    omitted_status_parts: frozenset[str] = frozenset()  # left out of API responses, to simulate gaps
+    deleted: datetime | None = None  # the deletionTimestamp
+    status: dict[str, object] = field(default_factory=dict)  # as its controller last wrote it: counters and strings
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,22 +33,13 @@ class Template:
     """The spec from which a machine is created. Changing it starts a rollout."""
 
     version: str
-    config: str
-    """The identifier of the machine's bootstrap configuration.
-
-    For a worker, it is the name of the bootstrap template. For a control-plane machine, it is the revision of the
-    inline configuration.
-    """
-    infrastructure: str
-    """Name of the infrastructure machine template."""
-    extension: str = field(default="", repr=False)
-    """A Talos system extension listed in the spec's `imageFactory` field. The v1alpha3 API omits that field."""
+    config: str  # the name of a worker's bootstrap template, or the revision of a control plane's inline configuration
+    infrastructure: str  # the name of the infrastructure machine template
+    extension: str = field(default="", repr=False)  # a Talos extension in `imageFactory`, which v1alpha3 omits
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A status condition."""
-
     status: str
     reason: str
     message: str
@@ -61,17 +48,12 @@ class Condition:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class ClusterRecord(ObjectRecord):
-    """A Cluster, with the name and kind of its control plane."""
-
-    control_plane: str
+    control_plane: str  # its name
     control_plane_kind: str
     paused: bool = False
-    contact_lost_at: datetime | None = None
-    """Time at which Cluster API lost contact with the workload cluster's API server. None while it is reachable."""
+    contact_lost_at: datetime | None = None  # since when Cluster API cannot reach the workload cluster's API
     remote_connection_probe: Condition
-    """The Cluster's RemoteConnectionProbe condition."""
-    control_plane_status: dict[str, int] = field(default_factory=dict)
-    """The counters that the Cluster copies from its control plane."""
+    control_plane_status: dict[str, int] = field(default_factory=dict)  # counters, copied from the control plane
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -80,40 +62,25 @@ class PoolRecord(ObjectRecord):
 
     replicas: int
     template: Template
-    bootstrap_kind: str = "TalosConfig"
-    """The kind of its machines' bootstrap configuration: TalosConfig or KubeadmConfig."""
+    bootstrap_kind: str = "TalosConfig"  # or KubeadmConfig
     max_surge: int | str | None = 0
     max_unavailable: int | str | None = 1
     strategy: str = "RollingUpdate"
-    drain_timeout: float = math.inf
-    """The node drain timeout in seconds. MachineDeployments only."""
-    paused: bool = False
-    """The MachineDeployment's spec.paused. A control plane is paused only by annotation."""
-    deletion_order: str = ""
-    """Random (the default), Oldest or Newest; MachineDeployments only."""
-    min_ready: int = 0
-    """minReadySeconds; MachineDeployments only."""
-    in_place: bool = False
-    """True if a runtime extension applies every change in place, except a new infrastructure template."""
-    spec_changed_at: datetime | None = None
-    """When a commit last changed the spec."""
+    drain_timeout: float = math.inf  # seconds; MachineDeployments only
+    paused: bool = False  # spec.paused of a MachineDeployment; a control plane is paused only by annotation
+    deletion_order: str = ""  # Random (the default), Oldest or Newest; MachineDeployments only
+    min_ready: int = 0  # minReadySeconds; MachineDeployments only
+    in_place: bool = False  # a runtime extension applies every change in place, except a new infrastructure template
+    spec_changed_at: datetime | None = None  # by a commit
 
     # The state of the pool's controller
-    failed_reconcile_count: int = 0
-    """Number of consecutive reconciles of this pool that have failed, as when the admission policy rejects a write."""
+    failed_reconcile_count: int = 0  # in a row, as when the admission policy rejects a write
     retry_at_second: float = -math.inf
-    """The simulated second of the controller's next retry."""
-    rate_limited_until_second: float = -math.inf
-    """The simulated second until which the controller's rate limit defers a reconcile. KubeadmControlPlanes only."""
+    rate_limited_until_second: float = -math.inf  # KubeadmControlPlanes only
     watched_state: object = None
-    """A snapshot of the objects that the pool's controller watches, taken at its last reconcile.
-
-    If they change, the controller reconciles without waiting for its back-off.
-    """
-    conditions: dict[str, Condition] = field(default_factory=dict)
-    """The pool's own conditions by type. KubeadmControlPlanes only."""
-    condition_generations: dict[str, int] = field(default_factory=dict)
-    """The generation for which each of the `conditions` was last written."""
+    """What the controller watches, as of its last reconcile. If that changes, it does not wait for its back-off."""
+    conditions: dict[str, Condition] = field(default_factory=dict)  # by type; KubeadmControlPlanes only
+    condition_generations: dict[str, int] = field(default_factory=dict)  # for which each condition was last written
 
     @property
     def scope(self) -> str:
@@ -122,8 +89,6 @@ class PoolRecord(ObjectRecord):
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class MachineSetRecord(ObjectRecord):
-    """A MachineSet."""
-
     deployment: PoolRecord
     template: Template
     replicas: int
@@ -135,18 +100,15 @@ NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false rea
 
 @dataclass(slots=True)
 class Node:
-    """A machine's Node in the workload cluster. `is_offline` means that the hardware is dead or disconnected."""
+    """A machine's Node in the workload cluster."""
 
     name: str
     boot_id: str
-    status: str = "False"
-    """The status of the Node's Ready condition."""
+    status: str = "False"  # of the Ready condition
     message: str = NETWORK_NOT_READY
-    is_offline: bool = False
-    removed: bool = False
-    """True once the Node object has been deleted."""
+    is_offline: bool = False  # the hardware is dead or disconnected
+    removed: bool = False  # the Node object has been deleted
     has_disk_pressure: bool = False
-    """True if the kubelet reports disk pressure."""
 
     @property
     def is_serving(self) -> bool:
@@ -170,19 +132,13 @@ class TalosApiFaults:
     """Faults injected into one machine's Talos API responses. The defaults mean no fault."""
 
     no_answer_reason: NoAnswerReason | None = None
-    """Why the API does not answer, or None if it does."""
     hostname_override: str = ""
-    """A wrong hostname to report. Empty to report the true one."""
-    clock_offset: timedelta = timedelta(0)
-    """The machine's clock offset from true time, which also shifts its reported boot time."""
-    stage_override: str = ""
-    """A Talos stage to report, such as `installing`. Empty to report the true one."""
+    clock_offset: timedelta = timedelta(0)  # from true time; it also shifts the reported boot time
+    stage_override: str = ""  # such as `installing`
     reboot_fault: RebootFault | None = None
-    reports_no_leader: bool = False
-    """True if the machine's etcd member reports no leader."""
+    reports_no_leader: bool = False  # its etcd member does
     etcd_errors: tuple[str, ...] = ()
-    omitted_member_name: str = ""
-    """The name of a Machine to leave out when this machine lists the etcd members. Empty to list them all."""
+    omitted_member_name: str = ""  # a Machine to leave out when this machine lists the etcd members
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -191,65 +147,42 @@ class MachineRecord(ObjectRecord):
 
     pool: PoolRecord
     template: Template
-    plan: MachineTimings
-    """How long each step of this machine's lifecycle takes."""
+    plan: MachineTimings  # how long each step of its life cycle takes
     bootstrap_config: ObjectRecord
-    """The Machine's bootstrap configuration object."""
     infrastructure: ObjectRecord
 
     # The host
-    server_address: str = ""
-    """The address of the physical server that the machine occupies.
-
-    The server keeps this address for its next machine.
-    """
-    host: str = ""
-    """The UUID of the machine's host, in a simulation whose hosts outlive their machines."""
-    address: str = ""
-    """Address of the machine's current or most recent server."""
-    hostname: str = ""
-    """Name of the machine's Node and etcd member. It is the Machine's name, unless the server keeps an earlier one."""
+    server_address: str = ""  # of the physical server that it occupies, which keeps the address for its next machine
+    host: str = ""  # the host's UUID, in a simulation whose hosts outlive their machines
+    address: str = ""  # of its current or most recent server
+    hostname: str = ""  # of its Node and etcd member: the Machine's name, unless the server keeps an earlier one
     virtual_ips: list[str] = field(default_factory=list)
     """Virtual IPs that appear before the machine's own IP in status.addresses, but are answered by other machines."""
-    booted_at: datetime | None = None
-    """Time of the last kernel start. None before Talos is installed and after shutdown."""
+    booted_at: datetime | None = None  # the last kernel start; None before the installation and after shutdown
     reboot_count: int = 0
-    """Number of times that this machine has rebooted."""
-    status_stale_until_second: float = -math.inf
-    """The simulated second until which the Machine controller does not update this machine."""
+    status_stale_until_second: float = -math.inf  # until then, the Machine controller does not update it
     is_rebooting: bool = False
-    """True while the machine is offline for a reboot."""
     etcd_stopped: bool = False
-    delete_fails: bool = False
-    """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
+    delete_fails: bool = False  # the control-plane provider removes its etcd member, but fails to delete it
     talos_api_faults: TalosApiFaults = field(default_factory=TalosApiFaults)
-    """The faults of the machine's Talos API, which the service apid provides."""
 
     # Provisioning
     bootstrap_ready: bool = False
     infrastructure_ready: bool = False
-    infrastructure_error: str = ""
-    """The provider's message for infrastructure that is no longer ready. Empty if there is no fault."""
-    infrastructure_gone: bool = False
-    """True once a deletion has removed the infrastructure and bootstrap objects."""
+    infrastructure_error: str = ""  # the provider's message for infrastructure that is no longer ready
+    infrastructure_gone: bool = False  # a deletion has removed the infrastructure and bootstrap objects
     node: Node | None = None
-    node_seen: str = ""
-    """The Node name in status.nodeRef. Empty until Cluster API has seen the Node."""
+    node_seen: str = ""  # the name in status.nodeRef; empty until Cluster API has seen the Node
     node_seen_at: datetime | None = None
-    has_finished_boot: bool = False
-    """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
+    has_finished_boot: bool = False  # Talos has finished its boot sequence, which includes joining etcd
 
     # Deletion and in-place updates
-    deleting_reason: str = ""
-    """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
+    deleting_reason: str = ""  # of the Deleting condition; empty until the Machine controller notices the deletion
     drain_started_at: datetime | None = None
-    hook_wait_started_at: datetime | None = None
-    """When the deletion began to wait for pre-terminate hooks."""
-    updating_reason: str = ""
-    """The reason of the Machine's Updating condition. Empty unless that condition is True."""
+    hook_wait_started_at: datetime | None = None  # when the deletion began to wait for pre-terminate hooks
+    updating_reason: str = ""  # of the Updating condition; empty unless that is True
     update_fails: bool = False
-    old_kubelet_version: str = ""
-    """The old Kubernetes version that the kubelet still runs during an in-place update."""
+    old_kubelet_version: str = ""  # what the kubelet still runs during an in-place update
     conditions: dict[str, Condition] = field(default_factory=dict)
 
     @property
@@ -274,7 +207,6 @@ class MachineRecord(ObjectRecord):
         return self.template == self.pool.template
 
     def has_condition(self, condition_type: str, status: str = "True") -> bool:
-        """Return whether the Machine has this condition, with this status."""
         condition = self.conditions.get(condition_type)
         return condition is not None and condition.status == status
 

@@ -33,9 +33,8 @@ from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.stored import StoredObject, render_stored
 from guards.simulator.volume import Volume
 from guards.simulator.wire import community
-from guards.simulator.wire import render as gaps
 from guards.simulator.wire.objects import api_version
-from guards.simulator.wire.render import render
+from guards.simulator.wire.render import omit_status_parts, render
 from guards.simulator.world import World
 
 T = TypeVar("T")
@@ -53,8 +52,6 @@ TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplat
 KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfigTemplate"))
 METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
 
-INFRASTRUCTURE_MACHINES = ((INFRA_GROUP, "metalmachines"),)
-"""The API group and the resource name of the simulated infrastructure machines."""
 KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
 
 
@@ -81,27 +78,18 @@ class Simulation(World):
         self.capi_version = api
         self.has_remediator_role = remediator
         self.reachable = True
-        self.revoked_permissions: set[tuple[str, str]] = set()
-        """The (verb, plural) permissions that have been removed from the Role."""
+        self.revoked_permissions: set[tuple[str, str]] = set()  # the (verb, plural) removed from the Role
         self.simulated_restore_evidence = ""
-        """The simulated evidence that the management cluster was restored from a backup.
-
-        Empty if no restore is simulated.
-        """
-        self.request_count = 0
-        """Number of API requests so far, excluding discovery, which the real client caches."""
-        self.boot_id = "management"
-        """The boot ID of the host on which the next pod runs."""
-        self.wait_lag_seconds = 0.0
-        """The seconds by which each wait ends late. A step then sees several changes in one poll."""
+        """The evidence that the management cluster was restored from a backup. Empty if no restore is simulated."""
+        self.request_count = 0  # without discovery, which the real client caches
+        self.boot_id = "management"  # of the host on which the next pod runs
+        self.wait_lag_seconds = 0.0  # each wait ends so late, and a step then sees several changes in one poll
         self.volume: Volume | None = None
         self._watched: dict[str, Kind] = {}
-        self._render_cache: dict[str, _CachedObject] = {}
-        """The latest rendering of each record, by UID."""
+        self._render_cache: dict[str, _CachedObject] = {}  # by UID
 
         super().__init__(**world_options)
-        self.rbac_provider = self.provider
-        """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
+        self.rbac_provider = self.provider  # the `controlPlaneProvider` for which the Role was exported
         self.talos_kinds_at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
         """The Talos kinds that are served at v1beta1 as well as at v1alpha3."""
         self._provider_kinds = METAL_KINDS | (KUBEADM_KINDS if self.provider == KUBEADM else TALOS_KINDS)
@@ -278,10 +266,7 @@ class Simulation(World):
             raise Unreachable("the management API did not answer: connection refused")
 
     def _negotiate_version(self, kind: Kind) -> str:
-        """Return the API version at which this kind is served.
-
-        Raise NotServed if the client accepts no such version.
-        """
+        """Return the API version at which this kind is served. Raise NotServed if the client does not accept it."""
         group, version = self._default_group_version(kind.name)
         if kind.name in self.talos_kinds_at_v1beta1:
             # Two versions are served, so the client gets the one that it lists first.
@@ -311,10 +296,27 @@ class Simulation(World):
         """Return the rules of the Roles that `export` writes for this namespace."""
         rules: tuple[RbacRule, ...] = ()
         if namespace == self.namespace:
-            rules += _cluster_namespace_rules(self, self.rbac_provider, remediator=self.has_remediator_role)
+            rules += self._cluster_namespace_rules()
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules
+
+    def _cluster_namespace_rules(self) -> tuple[RbacRule, ...]:
+        leases = tuple(lease_name(cluster.name) for cluster in self.records_of_kind("Cluster"))
+        permit_names: tuple[str, ...] = ()
+        if self.enforce:
+            leases += (attention_lease_name(self.cluster.name),)
+            permit_names = (permit_name(self.cluster.name),)
+
+        infrastructure = ((INFRA_GROUP, "metalmachines"),)
+        build_rules = partial(
+            cluster_rbac_rules, infrastructure, leases, remediator=self.has_remediator_role, permits=permit_names
+        )
+        if self.rbac_provider == KUBEADM:
+            return build_rules(providers=(KUBEADM_CONTROL_PLANE,))
+        if self.rbac_provider == COMMUNITY:  # this provider reports a held deletion in an Event
+            return build_rules() + rbac_rules_for((EVENT,), READ_VERBS)
+        return build_rules()
 
     def _render_at_version(self, record: ObjectRecord, version: str) -> Object:
         """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
@@ -338,7 +340,7 @@ class Simulation(World):
         else:
             rendered = render(record, self.capi_version, self.namespace)
             if record.omitted_status_parts:
-                rendered = gaps.omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
+                rendered = omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
             self._render_cache[record.uid] = _CachedObject(record.resource_version, rendered)
         return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
 
@@ -361,23 +363,3 @@ def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
         if not matches:
             return False
     return True
-
-
-def _cluster_namespace_rules(world: World, provider: str, *, remediator: bool) -> tuple[RbacRule, ...]:
-    """Return the rules of the Role in the Cluster's namespace.
-
-    `provider` is the `controlPlaneProvider` for which the Role was exported. If `remediator` is true, the run uses the
-    ServiceAccount that may also delete Machines.
-    """
-    leases = tuple(lease_name(cluster.name) for cluster in world.records_of_kind("Cluster"))
-    permits: tuple[str, ...] = ()
-    if world.enforce:
-        leases += (attention_lease_name(world.cluster.name),)
-        permits = (permit_name(world.cluster.name),)
-
-    build_rules = partial(cluster_rbac_rules, INFRASTRUCTURE_MACHINES, leases, remediator=remediator, permits=permits)
-    if provider == KUBEADM:
-        return build_rules(providers=(KUBEADM_CONTROL_PLANE,))
-    if provider == COMMUNITY:
-        return build_rules() + rbac_rules_for((EVENT,), READ_VERBS)  # this provider reports a held deletion in an Event
-    return build_rules()

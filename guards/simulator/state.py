@@ -44,33 +44,23 @@ class ClusterState(ABC):
         self.namespace = namespace
         self._timings_by_pool = timings_by_pool
         self.engine = Engine(start)
-        self.wall_clock_offset = timedelta(0)
-        """How far the clocks of the management cluster are ahead of true time."""
-        self.timings_by_machine: dict[str, MachineTimings] = {}
-        """The durations that a test or a fault has set for individual machines, by Machine name."""
-        self.changed: set[str] = set()
-        """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
+        self.wall_clock_offset = timedelta(0)  # how far the management cluster's clocks are ahead of true time
+        self.timings_by_machine: dict[str, MachineTimings] = {}  # what a test or a fault has set, by name
+        self.changed: set[str] = set()  # the kinds that have changed since `Simulation.wait` last reported
 
         self.etcd = Etcd(self.make_uid, self.now)
         self.admission = Admission(lambda: self.engine.elapsed_seconds, self.wall_clock)
         self.provider = SIDEROLABS
-        self.is_provider_down = False
-        """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""
+        self.is_provider_down = False  # only the sidero-community provider can be stopped
 
-        self.broken_machine_names: set[str] = set()
-        """Names of existing or future Machines that a reboot does not fix."""
-        self.virtual_ip_holders: dict[str, str] = {}
-        """Maps each virtual IP address to the name of the Machine that currently holds it."""
-        self.reboot_times_by_uid: dict[str, list[datetime]] = {}
-        """When each machine really rebooted, by Machine UID."""
-        self.api_deleted_uids: list[str] = []
-        """UIDs of the Machines that were deleted through the API, once for every accepted request."""
+        self.broken_machine_names: set[str] = set()  # existing or future Machines that a reboot does not fix
+        self.virtual_ip_holders: dict[str, str] = {}  # the name of the Machine that holds each address
+        self.reboot_times_by_uid: dict[str, list[datetime]] = {}  # when each Machine really rebooted
+        self.api_deleted_uids: list[str] = []  # once for every accepted request to delete a Machine
 
         self.latest_resource_version = 1000
-        """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
-        self._records: dict[str, dict[str, ObjectRecord]] = {}
-        """All objects, by kind and then by name."""
+        self._records: dict[str, dict[str, ObjectRecord]] = {}  # by kind and name
         self._random = Random(f"{seed}/controllers")  # noqa: S311 - a rehearsal, not a secret
         self._last_machine_numbers: dict[str, int] = {}
         self._pending_reconciles: set[str] = set()
@@ -143,10 +133,7 @@ class ClusterState(ABC):
         return f"{pool.name}-{number}"
 
     def default_machine_timings(self, machine: str) -> MachineTimings:
-        """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
-
-        If its pool has its own timings, those are used.
-        """
+        """Return a machine's durations, from its pool's own timings if it has any. The machine need not exist yet."""
         pool_name = machine.rpartition("-")[0]
         timings = self._timings_by_pool.get(pool_name, self.timings)
         return sample_machine_timings(timings, self.seed, machine)
@@ -235,7 +222,6 @@ class Servers:
         self._mark_free(pool, self.allocate_address())
 
     def allocate_address(self) -> str:
-        """Allocate and return the address of a new server."""
         block, number = divmod(self._count, 250)
         self._count += 1
         return f"10.90.{block + 1}.{number + 1}"

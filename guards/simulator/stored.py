@@ -16,8 +16,7 @@ from guards.simulator.wire.objects import format_timestamp
 
 _RFC_1123_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
-_MAX_ANNOTATION_BYTES = 256 * 1024
-"""Maximum total size of one object's annotations, in bytes."""
+_MAX_ANNOTATION_BYTES = 256 * 1024  # of all annotations of one object
 
 _LEASE_VALIDATORS: dict[str, Callable[[Any], object]] = {
     "holderIdentity": lambda value: isinstance(value, str),
@@ -28,7 +27,6 @@ _LEASE_VALIDATORS: dict[str, Callable[[Any], object]] = {
     "preferredHolder": lambda value: isinstance(value, str),
     "strategy": lambda value: isinstance(value, str),
 }
-"""A validator for each field of a Lease's spec."""
 
 EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
 """The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
@@ -95,7 +93,7 @@ def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -
 def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    content = copy_content(body)
+    content = deepcopy({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
     labels = dict(metadata.get("labels", {}))
     annotations = dict(metadata.get("annotations", {}))
 
@@ -157,11 +155,6 @@ def _check_lease(subject: str, body: Object) -> None:
             raise Invalid(f"{subject}: spec.{field}: invalid value {value!r}")
 
 
-def copy_content(body: Object) -> Object:
-    """Return a deep copy of the body without apiVersion, kind and metadata."""
-    return deepcopy({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
-
-
 def render_stored(record: StoredObject, api_version: str) -> Object:
     """Return the record as an API object that shares no mutable data with it."""
     metadata: Object = {
@@ -184,18 +177,19 @@ def emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note:
     event = world.find("Event", name)
     if isinstance(event, StoredObject):
         _count_repetition(world, event)
-    else:
-        event = StoredObject(
-            kind="Event",
-            name=name,
-            uid=world.make_uid("Event", name),
-            created_at=world.wall_clock(),
-            namespace=world.namespace,
-            body={},
-        )
-        regarding = {"kind": "Machine", "namespace": world.namespace, "name": machine.name, "uid": machine.uid}
-        body = {"type": "Warning", "reason": reason, "note": note, "eventTime": _now(world), "regarding": regarding}
-        store(world, event, {"metadata": {}, **body})
+        return
+
+    event = StoredObject(
+        kind="Event",
+        name=name,
+        uid=world.make_uid("Event", name),
+        created_at=world.wall_clock(),
+        namespace=world.namespace,
+        body={},
+    )
+    regarding = {"kind": "Machine", "namespace": world.namespace, "name": machine.name, "uid": machine.uid}
+    body = {"type": "Warning", "reason": reason, "note": note, "eventTime": _now(world), "regarding": regarding}
+    store(world, event, {"metadata": {}, **body})
 
 
 def _count_repetition(world: ClusterState, event: StoredObject) -> None:

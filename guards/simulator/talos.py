@@ -29,10 +29,7 @@ from guards.simulator.world import World
 from guards.talos.ports import BadCredential, NotConnected, OutcomeUnknown, RequestRejected, TalosError
 
 REBOOTABLE_STAGES = ("booting", "running")
-"""Talos stages that a reboot can interrupt.
-
-In other stages the sequence lock is held, so the request succeeds without effect.
-"""
+"""Talos stages that a reboot can interrupt. In others the sequence lock is held, and the request has no effect."""
 
 _NO_LEADER_ID = 0
 _ETCD_PEER_PORT = 2380
@@ -56,8 +53,7 @@ class SimulatedTalos:
     def __init__(self, world: World) -> None:
         self.roles: tuple[str, ...] = ("os:operator",)
         self.not_after = world.now() + timedelta(days=365)
-        self.credential_error: TalosError | None = None
-        """A NoCredential or BadCredential error for `credential` to raise. None if there is no such fault."""
+        self.credential_error: TalosError | None = None  # a NoCredential or BadCredential for `credential` to raise
         self._world = world
 
     def credential(self) -> Credential:
@@ -147,7 +143,6 @@ class SimulatedTalos:
         return machine
 
     def _machine_at(self, address: str) -> MachineRecord | None:
-        """Return the machine that currently has this address, or None."""
         virtual_ip_holder = self._world.virtual_ip_holders.get(address)
         for machine in self._world.machines():
             if machine.name == virtual_ip_holder or machine.server_address == address:

@@ -15,30 +15,27 @@ class Timings:
     """Shortest and longest duration of each step of a machine's life, in seconds."""
 
     notice: SecondsRange
-    """Time from a change of the Machine object to the Machine controller's first update of it."""
+    """From a change of the Machine object to the Machine controller's first update of it."""
     bootstrap: SecondsRange
-    """Time from when the Machine controller first updates a new Machine until the Machine's bootstrap data is ready."""
+    """From the first update of a new Machine until its bootstrap data is ready."""
     provision: SecondsRange
-    """Time from the assignment of a free server until the infrastructure is ready (power on, install)."""
+    """From the assignment of a free server until the infrastructure is ready (power on, install)."""
     boot: SecondsRange
-    """Time from ready infrastructure to the Node's registration."""
+    """From ready infrastructure to the Node's registration."""
     settle: SecondsRange
-    """Time from the Node's registration to the end of the Talos boot sequence, which includes joining etcd."""
+    """From the Node's registration to the end of the Talos boot sequence, which includes joining etcd."""
     ready: SecondsRange
-    """Time from the Node's registration until it is Ready (image pulls, CNI)."""
+    """From the Node's registration until it is Ready (image pulls, CNI)."""
     drain: SecondsRange
-    """Time from the Machine controller noticing a deletion until the Node is drained.
-
-    Skipped if the Node object is gone.
-    """
+    """From the Machine controller noticing a deletion until the Node is drained. Skipped if the Node object is gone."""
     shutdown: SecondsRange
-    """Time from a drained Node to a wiped, free server."""
+    """From a drained Node to a wiped, free server."""
     finalize: SecondsRange
-    """Time from the server's release to the removal of the Machine object."""
+    """From the server's release to the removal of the Machine object."""
     reboot: SecondsRange
-    """Time from the reboot of a running machine to the next start of its kernel."""
+    """From the reboot of a running machine to the next start of its kernel."""
     latency: SecondsRange
-    """Time from a change of a watched object to the controller's next reconcile."""
+    """From a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
         """Return timings with which a machine is Ready in about `starting` seconds, and gone in about `deleting`.
@@ -127,10 +124,7 @@ class MachineTimings:
     reboot: float
 
     def without_boot_hangs(self, defaults: "MachineTimings") -> "MachineTimings":
-        """Return a copy of these durations in which the machine no longer hangs during boot.
-
-        Each boot step with an infinite duration (NEVER) takes its duration from `defaults`.
-        """
+        """Return a copy in which each boot step that would hang (NEVER) takes its duration from `defaults`."""
         durations = {}
         for step in ("boot", "settle", "ready"):
             if getattr(self, step) == NEVER:

@@ -1,7 +1,4 @@
-"""The running simulated cluster: its state, its controllers, and the controls that tests and scenarios use.
-
-In its initial state, every machine is already in service.
-"""
+"""The running simulated cluster: its state, its controllers, and the controls that tests and scenarios use."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -24,15 +21,13 @@ from guards.simulator.timing import METAL, Timings
 
 START_TIME = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
-MIN_AGE_SECONDS = 86_400.0
-"""Minimum age of the simulated cluster, in seconds, when the simulation starts."""
+MIN_AGE_SECONDS = 86_400.0  # of the cluster, when the simulation starts
 RECONCILERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
 PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 """The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
 
 INITIAL_TEMPLATE = Template(version="v1.35.0", config="1", infrastructure="metal-1")
-_CREATION_INTERVAL_SECONDS = 600
-"""Seconds between the creation of two initial machines."""
+_CREATION_INTERVAL_SECONDS = 600  # between two initial machines
 
 
 class World(ClusterState):
@@ -76,18 +71,13 @@ class World(ClusterState):
         self.engine.elapsed_seconds = -age_seconds
 
         self.event_callbacks: list[Action] = []
-        """Callbacks that run after every simulated event.
-
-        Tests and the `rehearse` command use them to measure the cluster's true state.
-        """
-        self._triggers: list[tuple[Callable[[], bool], Action]] = []
-        """The conditions and actions that were passed to `schedule_when` and have not fired yet."""
+        """Run after every simulated event. Tests and `rehearse` use them to measure the cluster's true state."""
+        self._triggers: list[tuple[Callable[[], bool], Action]] = []  # from `schedule_when`, not fired yet
         self.enforce = enforce
         self.provider = provider
 
         self.cluster = _create_cluster(self, cluster, control_plane or f"{cluster}-cp")
-        self.control_plane = _create_control_plane(self, control_planes, version)
-        _create_workers(self, workers, version)
+        self._create_pools(control_planes, workers, version)
 
         if provider in PRE_TERMINATE_HOOKS:
             add_pre_terminate_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
@@ -101,6 +91,15 @@ class World(ClusterState):
 
         self.advance(-self.engine.elapsed_seconds)
         self.changed.clear()  # creating the cluster does not count as a change
+
+    def _create_pools(self, control_planes: int, workers: Mapping[str, int], version: str) -> None:
+        template = replace(INITIAL_TEMPLATE, version=version)
+        kind = self.cluster.control_plane_kind
+        self.control_plane = _create_pool(self, kind, self.cluster.control_plane, control_planes, template)
+        _create_machines(self, self.control_plane, owner=self.control_plane)
+        for name, replicas in workers.items():
+            pool = _create_pool(self, "MachineDeployment", name, replicas, replace(template, config=f"{name}-1"))
+            _create_machines(self, pool, owner=create_machine_set(self, pool, replicas))
 
     # Time and controllers
 
@@ -135,7 +134,6 @@ class World(ClusterState):
         lifecycle.power_on(self, machine)
 
     def reconcile(self, pool: PoolRecord) -> None:
-        """Run one pass of the controller that owns the pool."""
         if pool.scope == "control-plane":
             RECONCILERS[self.provider](self, pool)
         else:
@@ -238,29 +236,6 @@ def _create_cluster(world: ClusterState, name: str, control_plane: str) -> Clust
     cluster.labels["cluster.x-k8s.io/cluster-name"] = name
     world.add(cluster)
     return cluster
-
-
-def _create_control_plane(world: ClusterState, replicas: int, version: str) -> PoolRecord:
-    """Add the control plane that the Cluster references, with Ready machines."""
-    template = replace(INITIAL_TEMPLATE, version=version)
-    pool = _create_pool(
-        world,
-        kind=world.cluster.control_plane_kind,
-        name=world.cluster.control_plane,
-        replicas=replicas,
-        template=template,
-    )
-    _create_machines(world, pool, owner=pool)
-    return pool
-
-
-def _create_workers(world: ClusterState, workers: Mapping[str, int], version: str) -> None:
-    """Create the initial MachineDeployments from a mapping of name to replicas."""
-    for deployment, replicas in workers.items():
-        template = replace(INITIAL_TEMPLATE, version=version, config=f"{deployment}-1")
-        pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
-        machine_set = create_machine_set(world, pool, replicas)
-        _create_machines(world, pool, owner=machine_set)
 
 
 def _create_pool(world: ClusterState, kind: str, name: str, replicas: int, template: Template) -> PoolRecord:

@@ -54,8 +54,7 @@ _CAUSES = {
     "image is not valid": "an image reference is invalid",
 }
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
-GENERIC_CAUSE = "a setting is invalid"
-"""The message for an error that matches none of the known causes."""
+GENERIC_CAUSE = "a setting is invalid"  # for an error that matches none of the known causes
 _LINE_NUMBER = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 
 _DOCUMENT_TYPE = re.compile(r"error decoding document (?P<apiVersion>\w+)/(?P<kind>\w+)/")
@@ -63,8 +62,7 @@ _DOCUMENT_TYPE = re.compile(r"error decoding document (?P<apiVersion>\w+)/(?P<ki
 
 Both are safe to show, because talosctl checks keys only in documents of a kind that it knows.
 """
-_MAX_KEY_DEPTH = 12
-"""How deep to search for an unknown key. Each key on the path costs one call of talosctl."""
+_MAX_KEY_DEPTH = 12  # of the search for an unknown key; each key on the path costs one call of talosctl
 
 _SAFE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 """Pattern of the key names that are safe to show in an error message.
@@ -76,12 +74,10 @@ _QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
 _PLAIN_TOKEN = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
 """A word or a field path that consists of letters, with the punctuation around it."""
 _WORD = re.compile(r"[a-z]+")
-_IGNORED_LINE = re.compile(r"^\s*$|^WARNING: | occurred:$")
-"""The lines of talosctl's output that state no error: blank lines, warnings and headings."""
+_IGNORED_LINE = re.compile(r"^\s*$|^WARNING: | occurred:$")  # the lines that state no error
 _MAX_SHOWN_WORDS = 30
 _MAX_ERROR_CHARS = 2000
-_SHORT_WORD_CHARS = 3
-"""Words up to this length are masked only on an exact match, because they occur inside many longer words."""
+_SHORT_WORD_CHARS = 3  # such words are masked only on an exact match, because they occur inside many longer words
 
 
 def describe_rejection(message: str, knows_all_keys: Callable[[str], bool], patches: Sequence[str] = ()) -> str:

@@ -38,24 +38,14 @@ T = TypeVar("T")
 IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
 """A function that raises NotConnected unless the expected machine answers on the connection."""
 
-APID_PORT = 50000
-"""The port of apid, the Talos API server, on every Talos machine."""
+APID_PORT = 50000  # of the Talos API server, on every machine
 REBOOT_MODES = {
     RebootMode.DEFAULT: RebootRequest.DEFAULT,
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
     RebootMode.FORCE: RebootRequest.FORCE,
 }
-FIRST_VERSION_WITH_FORCE = (1, 12)
-"""The first Talos version that supports the reboot mode FORCE.
-
-Older versions treat it as a default reboot, which uses kexec.
-"""
-
-IDENTIFY_TIMEOUT_SECONDS = 4.0
-"""The seconds in which all hosts must answer.
-
-The hosts are queried during a poll, and a run grants a permit only if its poll is recent. So this must be short.
-"""
+FIRST_VERSION_WITH_FORCE = (1, 12)  # older versions treat FORCE as a default reboot, which uses kexec
+IDENTIFY_TIMEOUT_SECONDS = 4.0  # for all hosts; short, because it is part of a poll, and a permit needs a recent poll
 
 
 class TalosClient:
@@ -105,7 +95,10 @@ class TalosClient:
         async def require_same_boot(connection: Connection) -> None:
             hostname, boot_time = await query_hostname_and_boot_time(connection)
             if hostname != machine.hostname or boot_time != machine.boot_time:
-                raise NotConnected(_describe_identity_mismatch(machine, hostname, boot_time))
+                raise NotConnected(
+                    f"{machine.address}: {hostname}, booted at {boot_time}, answers here now, "
+                    f"expected {machine.hostname}, booted at {machine.boot_time}"
+                )
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
@@ -125,6 +118,55 @@ class TalosClient:
     def _login(self) -> TalosLogin:
         """Load the credential. It is reread each time, because the kubelet renews the file."""
         return load_talosconfig(self._talosconfig, self._now())
+
+
+class HostClient(TalosClient):
+    """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
+
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
+        """Return, for each host, the installation or the failure at each of its IP addresses."""
+        try:
+            login = self._login()
+        except (NoCredential, BadCredential) as error:
+            return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
+        return _run_coroutine(self._identify_all(addresses, login.ssl_context))
+
+    def connect_to(self, expected: TalosInstallation) -> "OpenChannel":
+        """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
+
+        async def require_same_boot(connection: Connection) -> None:
+            answer = await query_installation(connection)
+            is_same_host = answer.host_uuid == expected.host_uuid
+            is_same_installation = is_same_host and answer.node_identity == expected.node_identity
+            if not is_same_installation or not answer.is_same_boot(expected.boot_time):
+                raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
+
+        return self._channel(expected.address, expected.talos_version, require_same_boot)
+
+    async def _identify_all(
+        self, addresses: Mapping[str, Sequence[str]], ssl_context: SSLContext
+    ) -> dict[str, list[TalosInstallation | FailedQuery]]:
+        tasks = {}
+        for host, candidates in addresses.items():
+            distinct_addresses = dict.fromkeys(candidates)
+            ips = filter(is_ip, distinct_addresses)
+            tasks[host] = [asyncio.create_task(self._identify(address, ssl_context)) for address in ips]
+
+        answers = {}
+        for host, host_tasks in tasks.items():
+            answers[host] = [await task for task in host_tasks]
+        return answers
+
+    async def _identify(self, address: str, ssl_context: SSLContext) -> TalosInstallation | FailedQuery:
+        async def ask(connection: Connection) -> TalosInstallation:
+            await connection.open()
+            return await query_installation(connection)
+
+        async with Connection(address, self._port, ssl_context, self._limits) as connection:
+            try:
+                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
+            except Exception as error:
+                return classify_failure(error, connection)
 
 
 class OpenChannel:
@@ -195,13 +237,6 @@ async def _open_and_verify(connection: Connection, verify: IdentityCheck) -> Non
     await verify(connection)
 
 
-def _describe_identity_mismatch(machine: TalosAnswer, hostname: str, boot_time: int) -> str:
-    return (
-        f"{machine.address}: {hostname}, booted at {boot_time}, answers here now, "
-        f"expected {machine.hostname}, booted at {machine.boot_time}"
-    )
-
-
 def _run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine in a new event loop, and return its result."""
     with _runner() as runner:
@@ -217,52 +252,3 @@ def _runner() -> asyncio.Runner:
 
 def _ignore_error(_loop: asyncio.AbstractEventLoop, _context: dict[str, Any]) -> None:
     pass
-
-
-class HostClient(TalosClient):
-    """A Talos client that identifies a host by its UUID and installation, which needs no Machine."""
-
-    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[TalosInstallation | FailedQuery]]:
-        """Return, for each host, the installation or the failure at each of its IP addresses."""
-        try:
-            login = self._login()
-        except (NoCredential, BadCredential) as error:
-            return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
-        return _run_coroutine(self._identify_all(addresses, login.ssl_context))
-
-    def connect_to(self, expected: TalosInstallation) -> OpenChannel:
-        """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
-
-        async def require_same_boot(connection: Connection) -> None:
-            answer = await query_installation(connection)
-            is_same_host = answer.host_uuid == expected.host_uuid
-            is_same_installation = is_same_host and answer.node_identity == expected.node_identity
-            if not is_same_installation or not answer.is_same_boot(expected.boot_time):
-                raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")
-
-        return self._channel(expected.address, expected.talos_version, require_same_boot)
-
-    async def _identify_all(
-        self, addresses: Mapping[str, Sequence[str]], ssl_context: SSLContext
-    ) -> dict[str, list[TalosInstallation | FailedQuery]]:
-        tasks = {}
-        for host, candidates in addresses.items():
-            distinct_addresses = dict.fromkeys(candidates)
-            ips = filter(is_ip, distinct_addresses)
-            tasks[host] = [asyncio.create_task(self._identify(address, ssl_context)) for address in ips]
-
-        answers = {}
-        for host, host_tasks in tasks.items():
-            answers[host] = [await task for task in host_tasks]
-        return answers
-
-    async def _identify(self, address: str, ssl_context: SSLContext) -> TalosInstallation | FailedQuery:
-        async def ask(connection: Connection) -> TalosInstallation:
-            await connection.open()
-            return await query_installation(connection)
-
-        async with Connection(address, self._port, ssl_context, self._limits) as connection:
-            try:
-                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
-            except Exception as error:
-                return classify_failure(error, connection)

@@ -29,31 +29,21 @@ CONNECT = "connect"
 HANDSHAKE = "TLS handshake"
 GREETING = "HTTP/2 greeting"
 
-_FRAME_HEADER_BYTES = 9
-"""Length of the header of an HTTP/2 frame, in bytes (RFC 9113, 4.1)."""
+_FRAME_HEADER_BYTES = 9  # of HTTP/2 (RFC 9113, 4.1)
 _SETTINGS_FRAME_TYPE = 4
 _ACK_FLAG = 1
-_MAX_FRAME_BYTES = 16_384
-"""The default maximum HTTP/2 frame size in bytes.
-
-A server may send larger frames only if the client allows it (RFC 9113, 4.2).
-"""
+_MAX_FRAME_BYTES = 16_384  # a server may send larger frames only if the client allows it (RFC 9113, 4.2)
 
 
 @dataclass(frozen=True, slots=True)
 class TalosTimeouts:
     """Timeouts for the Talos API, in seconds."""
 
-    connect_seconds: float = 3
-    """Timeout for the TCP connection to one address."""
-    handshake_seconds: float = 3
-    """Timeout for the TLS handshake and the HTTP/2 greeting after it."""
-    call_seconds: float = 4
-    """Timeout for one API call."""
-    per_machine_seconds: float = MACHINE_QUERY_SECONDS
-    """Timeout for querying one machine at all its addresses in parallel, and for one reboot request."""
-    all_machines_seconds: float = 10
-    """Total timeout in seconds for one round of Talos API queries, which covers all machines."""
+    connect_seconds: float = 3  # for the TCP connection to one address
+    handshake_seconds: float = 3  # for the TLS handshake and the HTTP/2 greeting after it
+    call_seconds: float = 4  # for one API call
+    per_machine_seconds: float = MACHINE_QUERY_SECONDS  # for all its addresses in parallel, and for one reboot request
+    all_machines_seconds: float = 10  # for one round of queries
 
 
 class RequestNotSent(ConnectionResetError):
@@ -72,8 +62,7 @@ class Connection(Channel):
         self.address = address
         self.port = port
         self.limits = limits
-        self.operation = CONNECT
-        """The current connection phase or API call, for error messages."""
+        self.operation = CONNECT  # the current connection phase or API call, for error messages
         self._http2 = _GreetingProtocol(Handler(), self._config, self._h2_config)
         self._opened = False
 
@@ -88,10 +77,7 @@ class Connection(Channel):
         return self._http2.certificate
 
     async def open(self) -> None:
-        """Connect, complete the TLS handshake and await the server's greeting.
-
-        Raises socket and TLS errors, TimeoutError or NotHttp2.
-        """
+        """Connect, and await the server's greeting. Raises socket and TLS errors, TimeoutError or NotHttp2."""
         await self.__connect__()
 
     async def _create_connection(self) -> H2Protocol:

@@ -26,10 +26,8 @@ _REJECTED_STATUSES = _DENIED_STATUSES | {Status.UNIMPLEMENTED, Status.FAILED_PRE
 _UNAVAILABLE_STATUSES = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
 _HOST_DOWN_ERRNOS = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
 """Error numbers, besides those of ConnectionError, that mean the machine or the route to it is down."""
-_WRONG_NAME_CODES = frozenset({62, 64})
-"""OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and _IP_ADDRESS_MISMATCH."""
-_WRONG_TIME_CODES = frozenset({9, 10})
-"""OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED."""
+_WRONG_NAME_CODES = frozenset({62, 64})  # OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and _IP_ADDRESS_MISMATCH
+_WRONG_TIME_CODES = frozenset({9, 10})  # its X509_V_ERR_CERT_NOT_YET_VALID and X509_V_ERR_CERT_HAS_EXPIRED
 _CLIENT_CERTIFICATE_ALERTS = {
     "CERTIFICATE_EXPIRED": "by the machine's clock it is not valid now",
     "UNKNOWN_CA": "it was not issued by this cluster's Talos authority",
@@ -41,10 +39,7 @@ _CLIENT_CERTIFICATE_ALERTS = {
     "ACCESS_DENIED": "access denied",
     "DECRYPT_ERROR": "its signature is wrong",
 }
-"""Maps each TLS alert to the reason why the machine rejected the client certificate (RFC 8446, 6.2).
-
-The keys are the endings of OpenSSL's names for the alerts.
-"""
+"""Why the machine rejected the client certificate, by the ending of OpenSSL's name for the alert (RFC 8446, 6.2)."""
 _INCOMPATIBLE_SERVER_ALERTS = ("PROTOCOL_VERSION", "HANDSHAKE_FAILURE", "NO_APPLICATION_PROTOCOL")
 """TLS alerts from a server with an older TLS version or without HTTP/2, which cannot be a Talos machine."""
 
@@ -74,10 +69,7 @@ def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
 
 
 def _build_failed_query(connection: Connection, category: NoAnswerReason, detail: str) -> FailedQuery:
-    """Build the result for a failed Talos API call.
-
-    Its message has the form `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`.
-    """
+    """Return a failure with the message `ADDRESS: OPERATION: WHAT HAPPENED, expected WHAT SHOULD HAVE HAPPENED`."""
     detail = printable(detail, _MAX_DETAIL_CHARS)
     text = f"{connection.address}: {connection.operation}: {detail}, expected {_EXPECTED[category]}"
     return FailedQuery(category, text)
@@ -137,8 +129,7 @@ def _describe_os_error(error: OSError) -> str:
 def _is_network_error(error: OSError) -> bool:
     """Return whether the error was caused by the network or the remote machine, and not locally.
 
-    A local error, such as no route for the address family or no free file descriptor, means that the request was never
-    sent.
+    After a local error, such as no route for the address family or no free file descriptor, nothing was sent.
     """
     return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN_ERRNOS
 
@@ -161,10 +152,7 @@ def _classify_handshake(reason: str) -> tuple[NoAnswerReason, str]:
 
 
 def _classify_alert(reason: str) -> tuple[NoAnswerReason, str]:
-    """Classify a TLS error that occurs after the handshake.
-
-    The server is by then known to be a machine of this cluster.
-    """
+    """Classify a TLS error after the handshake, when the server is known to be a machine of this cluster."""
     for name, meaning in _CLIENT_CERTIFICATE_ALERTS.items():
         if "ALERT" in reason and reason.endswith(name):
             return NoAnswerReason.DENIED, f"our client certificate is refused: {meaning} ({reason})"
@@ -182,10 +170,7 @@ def _classify_status(status: Status) -> NoAnswerReason:
 
 
 async def inspect_certificate(connection: Connection, failure: FailedQuery) -> FailedQuery:
-    """Repeat the TLS handshake without verification, and return a more exact failure.
-
-    `failure` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
-    """
+    """Repeat the TLS handshake without verification. Return a more exact failure, or the original unknown-CA one."""
     async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
         wants_client_cert = await _open_without_client_certificate(probe)
         diagnosis = _classify_unknown_authority(probe.server_certificate, wants_client_cert)

@@ -1,6 +1,7 @@
 """The Talos API queries sent to one machine, from talos.proto and cosi.proto, and the parsing of its responses.
 
-Parsing is lenient: it fails only if a value is missing or impossible.
+Parsing is lenient: it fails only if a value is missing or impossible. Each query raises `InvalidResponse` for that, or
+else socket, TLS and grpclib errors.
 """
 
 from collections.abc import Sequence
@@ -23,11 +24,9 @@ from guards.talos.talos_pb2 import CPUStat, EtcdMember, EtcdMemberAlarm, EtcdMem
 
 RequestT = TypeVar("RequestT", bound=Message)
 ReplyT = TypeVar("ReplyT", bound=Message)
-
 T = TypeVar("T")
 
-MAX_BOOT_TIMESTAMP = 2**33
-"""Upper bound for a plausible boot time, in Unix seconds (the year 2242)."""
+MAX_BOOT_TIMESTAMP = 2**33  # the latest plausible boot time, in Unix seconds (the year 2242)
 
 # Texts from a machine end up in messages, so they are cut to these lengths.
 _MAX_HOSTNAME_CHARS = 253  # the longest DNS name
@@ -51,10 +50,7 @@ class InvalidResponse(Exception):
 
 @dataclass(frozen=True, slots=True)
 class GrpcMethod(Generic[RequestT, ReplyT]):
-    """A unary gRPC call, sent once with a timeout.
-
-    Raises `InvalidResponse`, TimeoutError, or socket, TLS and grpclib errors.
-    """
+    """A unary gRPC call, sent once with a timeout."""
 
     path: str
     request_type: type[RequestT]
@@ -86,10 +82,7 @@ _GET_RESOURCE = GrpcMethod("/cosi.resource.State/Get", cosi.GetRequest, cosi.Get
 
 
 async def query_machine(connection: Connection) -> TalosAnswer:
-    """Query the machine's hostname, version, boot time and status.
-
-    Raises `InvalidResponse`, or socket, TLS and grpclib errors.
-    """
+    """Query the machine's hostname, version, boot time and status."""
     hostname = await _query_hostname(connection)
     version = await _query_version(connection)
     boot_time, uptime = await _query_boot_time_and_uptime(connection)
@@ -106,20 +99,14 @@ async def query_machine(connection: Connection) -> TalosAnswer:
 
 
 async def query_hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
-    """Return the machine's hostname and boot time, which together identify one boot of one machine.
-
-    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
-    """
+    """Return the machine's hostname and boot time, which together identify one boot of one machine."""
     hostname = await _query_hostname(connection)
     boot_time, _ = await _query_boot_time_and_uptime(connection)
     return hostname, boot_time
 
 
 async def query_installation(connection: Connection) -> TalosInstallation:
-    """Query which host, installation and boot answer on this connection.
-
-    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
-    """
+    """Query which host, installation and boot answer on this connection."""
     uuid = SystemInformationSpec.FromString(await _get_resource_spec(connection, SYSTEM_INFORMATION)).uuid
     node_id = IdentitySpec.FromString(await _get_resource_spec(connection, IDENTITY)).node_id
     version = await _query_version(connection)
@@ -133,10 +120,7 @@ async def query_installation(connection: Connection) -> TalosInstallation:
 
 
 async def query_etcd(connection: Connection) -> EtcdView:
-    """Query the status, alarms and member list of this machine's etcd member.
-
-    Raises `InvalidResponse` for an invalid response, or socket, TLS and grpclib errors.
-    """
+    """Query the status, alarms and member list of this machine's etcd member."""
     status_reply = await _ETCD_STATUS(connection, Empty())
     status = _only_message(status_reply.messages).member_status
     _require_value("member id", status.member_id)

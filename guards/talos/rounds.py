@@ -35,17 +35,13 @@ class Responses(NamedTuple):
     """A machine's responses about itself and about its etcd member."""
 
     machine: TalosAnswer | FailedQuery
-    etcd: EtcdView | FailedQuery
+    etcd: EtcdView | FailedQuery  # applies only to control-plane machines
 
 
 async def query_all_machines(
     targets: Sequence[TalosTarget], tls: SSLContext, port: int, limits: TalosTimeouts
 ) -> dict[str, Responses]:
-    """Query all the given machines in parallel over the Talos API, and return the results by Machine UID.
-
-    Each result has a part about the machine and a part about etcd. The etcd part applies only to control-plane
-    machines.
-    """
+    """Query all the given machines in parallel over the Talos API, and return the results by Machine UID."""
     tasks = {}
     for target in targets:
         query = _MachineQuery(target, targets, tls, port, limits)
@@ -67,8 +63,7 @@ class _MachineQuery:
     """The Talos API queries to one target machine, at each of its addresses."""
 
     target: TalosTarget
-    all_targets: Sequence[TalosTarget]
-    """All machines that are being queried, to recognize a response from one of the others."""
+    all_targets: Sequence[TalosTarget]  # to recognize a response from one of the other machines
     tls: SSLContext
     port: int
     limits: TalosTimeouts
@@ -103,7 +98,9 @@ class _MachineQuery:
             return Responses(machine=failure, etcd=failure)
         if from_other_machines:
             return from_other_machines[0]
-        not_asked = _no_address_failure(self.target)
+        listed = ", ".join(self.target.addresses) or "none"
+        message = f"{self.target.name}: addresses {listed}; expected an IP address"
+        not_asked = FailedQuery(NoAnswerReason.NOT_ASKED, message)
         return Responses(machine=not_asked, etcd=not_asked)
 
     async def _query_address(self, address: str, deadline: float) -> Responses:
@@ -138,10 +135,7 @@ class _MachineQuery:
 
 
 async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
-    """Return the coroutine's result, or a `FailedQuery` if it fails or times out.
-
-    A machine's failure is never raised.
-    """
+    """Return the coroutine's result, or a `FailedQuery` if it fails or times out. A failure is never raised."""
     try:
         return await with_timeout(deadline - _loop_time(), query)
     except Exception as error:
@@ -159,10 +153,7 @@ async def _diagnose(connection: Connection, deadline: float, failure: FailedQuer
 
 
 def _merge_failures(failures: Sequence[FailedQuery]) -> FailedQuery:
-    """Merge the failures at a machine's addresses into one.
-
-    It keeps all their messages and the most informative reason, such as DENIED over UNREACHABLE.
-    """
+    """Merge the failures at a machine's addresses into one, with all messages and the most informative reason."""
     ordered = sorted(failures, key=lambda failure: _REASON_PRECEDENCE.index(failure.reason))
     return FailedQuery(ordered[0].reason, "; ".join(failure.message for failure in ordered))
 
@@ -175,8 +166,3 @@ def _wrong_machine_failure(answer: TalosAnswer, target: TalosTarget) -> FailedQu
     expected = target.node_name or "a machine that is not another Node"
     message = f"{answer.address}: {answer.hostname} answers here, expected {expected}"
     return FailedQuery(NoAnswerReason.BROKEN, message)
-
-
-def _no_address_failure(target: TalosTarget) -> FailedQuery:
-    addresses = ", ".join(target.addresses) or "none"
-    return FailedQuery(NoAnswerReason.NOT_ASKED, f"{target.name}: addresses {addresses}; expected an IP address")

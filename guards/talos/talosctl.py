@@ -26,8 +26,7 @@ from pathlib import Path
 
 from guards.shared.messages.text import printable
 
-TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"
-"""Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
+TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"  # selects the executable; the value `off` disables talosctl
 TIMEOUT_SECONDS = 60
 _EXIT_VALID = 0
 _EXIT_INVALID = 1
@@ -49,10 +48,7 @@ _POLL_INTERVAL_SECONDS = 0.5
 
 
 class TalosctlUnavailable(Exception):
-    """talosctl is missing or failed to run, so the patches could not be validated.
-
-    The message gives the reason and quotes no patch.
-    """
+    """talosctl is missing or failed to run. The message gives the reason and quotes no patch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,20 +58,16 @@ class BaseConfig:
     machine_type: str
     talos_version: str
     kubernetes_version: str = ""
-    config_text: str = field(default="", repr=False)
-    """The text of a complete Talos configuration to patch. If empty, a configuration is generated."""
-    is_bare_metal: bool = True
-    """Whether to validate for bare metal. A missing install disk is not reported, because Sidero may add it."""
+    config_text: str = field(default="", repr=False)  # a complete configuration to patch; if empty, one is generated
+    is_bare_metal: bool = True  # a missing install disk is not reported, because Sidero may add it
 
 
 @dataclass(frozen=True, slots=True)
 class PatchRejection:
     """Why talosctl rejects a patched configuration, and which patch is to blame."""
 
-    patch_index: int
-    """Index of the patch that makes the configuration invalid, or -1 if it is already invalid without patches."""
-    message: str = field(default="", repr=False)
-    """The full error output of talosctl. It can quote secrets."""
+    patch_index: int  # of the patch that makes the configuration invalid, or -1 if it is invalid without patches
+    message: str = field(default="", repr=False)  # talosctl's full error output, which can quote secrets
 
     @property
     def may_need_newer_talos(self) -> bool:
@@ -84,10 +76,7 @@ class PatchRejection:
 
 
 class Talosctl:
-    """A wrapper that runs talosctl to validate patches.
-
-    Its methods raise `TalosctlUnavailable` if talosctl fails for a reason other than a bad patch.
-    """
+    """Runs talosctl to validate patches. Raises `TalosctlUnavailable` if it fails for a reason other than a patch."""
 
     def __init__(self, program: str, folder: Path) -> None:
         self._program = program

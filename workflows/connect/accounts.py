@@ -28,20 +28,16 @@ from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.storage_levels import cluster_storage_entries
 
-ACCOUNT_NAMESPACE = "kube-system"
-"""The namespace of the ServiceAccounts and their tokens."""
+ACCOUNT_NAMESPACE = "kube-system"  # of the ServiceAccounts and their tokens
 READER_ACCOUNT = "capi-rollout-reader"
-_CORE_GROUP = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Account:
     """A ServiceAccount in a workload cluster, with the RBAC rules (`grants`) that it needs."""
 
-    name: str
-    """The name of the ServiceAccount, and of its token, roles and bindings."""
-    kubeconfig_secret_name: str
-    """The Secret in `argo.namespace` that holds its kubeconfig."""
+    name: str  # also that of its token, roles and bindings
+    kubeconfig_secret_name: str  # in `argo.namespace`
     grants: tuple[AccessRule, ...]
 
 
@@ -136,6 +132,4 @@ def _grants_for_check(check: ObjectCheck) -> Iterator[AccessRule]:
         yield AccessRule(group, (check.resource,), verbs=("list",), namespace=check.namespace)
     # A misspelled namespace also gives an empty list, so the check verifies that it exists.
     if check.allow_empty and check.namespace:
-        yield AccessRule(
-            _CORE_GROUP, ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,)
-        )
+        yield AccessRule("", ("namespaces",), verbs=("get",), namespace=check.namespace, names=(check.namespace,))

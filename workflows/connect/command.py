@@ -77,7 +77,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     Repeat it when you change checks, storage, preconditions or hooks: it also removes what is no longer needed. Asks
     before it grants a right that amounts to admin, or replaces a kubeconfig that it did not write.
     """
-    from workflows.connect.request import ConnectRequest, resolve_workload_access
+    from workflows.connect.connection import ConnectRequest, resolve_workload_access
 
     if print_only and (undo or store_only):
         raise CommandError(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")

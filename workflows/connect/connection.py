@@ -4,7 +4,7 @@ Connecting creates ServiceAccounts in the workload cluster, tests their tokens, 
 management cluster, where the pods of a run can mount it. With `store_only`, the accounts already exist, for example
 through GitOps, and only the kubeconfigs are written.
 
-`Connector.connect` works in this order:
+The CLI and the Python API both run a `ConnectRequest`. It calls `Connector.connect`, which works in this order:
 
 1. Read both clusters (`preview_changes`), and have the operator confirm any warnings.
 2. Create or update the accounts and their roles.
@@ -12,13 +12,14 @@ through GitOps, and only the kubeconfigs are written.
 4. Write the kubeconfigs to the *store*, which is a set of Secrets in the runs' namespace.
 5. Delete the accounts that are no longer needed.
 
-In the public methods, `client` reaches the workload cluster.
+In the public methods of `Connector`, `client` reaches the workload cluster.
 """
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 from guards.checks.objects import NAMESPACE
 from guards.exits import Exit
@@ -28,11 +29,35 @@ from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.ports import Object
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.connect import objects, proof
-from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account
+from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account, describe_grant, required_accounts
 from workflows.connect.kubeconfigs import STORE_LABEL, KubeconfigStore
 from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, ObjectRef, WriteRequest
+from workflows.connect.volumes import detect, list_pool_keys, volume_policy
 from workflows.connect.workload import WorkloadCluster
+from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import Target
+
+KubeconfigAndContext = tuple[str | None, str | None]
+"""The path of a kubeconfig and the name of a context. Each is None unless the operator gave it."""
+_HTTPS_URL = re.compile(r"https://[-\w.:\[\]]+(/[-\w./]*)?", re.ASCII)
+
+
+def require_url(server: str | None) -> None:
+    if server is not None and not _HTTPS_URL.fullmatch(server):
+        raise CommandError(Exit.USAGE, "--server is not a URL like https://api.example.org:6443. Next: correct it")
+
+
+def resolve_workload_access(
+    management: str | None, kubeconfig: str | None, context: str | None
+) -> KubeconfigAndContext:
+    """Return the workload cluster's kubeconfig and context.
+
+    A context that is given without a kubeconfig is looked up in `management`, the management cluster's kubeconfig.
+    """
+    if context and not kubeconfig:
+        return management, context
+    return kubeconfig, context
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,12 +65,9 @@ class ConnectPreview:
     """What `connect` has read before its first write."""
 
     store: KubeconfigStore
-    desired_objects: list[Object]
-    """The objects that the accounts need in the workload cluster."""
-    live_objects: dict[ObjectRef, Object] = field(repr=False)
-    """The accounts' objects that exist there now."""
-    warnings: list[str]
-    """What the operator must agree to."""
+    desired_objects: list[Object]  # what the accounts need in the workload cluster
+    live_objects: dict[ObjectRef, Object] = field(repr=False)  # the accounts' objects that exist there now
+    warnings: list[str]  # what the operator must agree to
 
 
 @dataclass
@@ -53,12 +75,9 @@ class Connector:
     """Makes the changes for one workload cluster, and records them."""
 
     workload_cluster: WorkloadCluster
-    runs_namespace: str
-    """The namespace of the runs (`argo.namespace`), in which the kubeconfigs are stored."""
-    confirm: Callable[[list[str]], None]
-    """Called with the warnings, if there are any. It raises unless the operator accepts them."""
-    report_progress: Callable[[str], None]
-    """Called with each change when it is made, and with each note."""
+    runs_namespace: str  # `argo.namespace`, in which the kubeconfigs are stored
+    confirm: Callable[[list[str]], None]  # called with the warnings, if any; raises unless the operator accepts them
+    report_progress: Callable[[str], None]  # called with each change when it is made, and with each note
     may_lack_hooks: bool = False
     """Whether a Python program may have exported hooks that the config file lacks.
 
@@ -84,7 +103,12 @@ class Connector:
 
         desired = objects.build_account_objects(accounts)
         live = _read_account_objects(client, desired)
-        _reject_unmanaged(desired, live)
+        if conflicts := objects.find_unmanaged(desired, live):
+            raise CommandError(
+                Exit.REFUSED,
+                f"connect did not create {', '.join(map(str, conflicts))}. Nothing was changed. Next: if they come "
+                "from --print, update them there and pass --store-only; otherwise delete them",
+            )
         warnings = list(objects.admin_warnings(accounts, live))
         if self.may_lack_hooks:
             warnings += _removal_warnings(desired, live)
@@ -251,10 +275,105 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
             pass  # if the namespace is missing, the first write into it reports that
 
 
-def _reject_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> None:
-    if conflicts := objects.find_unmanaged(desired, live):
-        raise CommandError(
-            Exit.REFUSED,
-            f"connect did not create {', '.join(map(str, conflicts))}. Nothing was changed. Next: if they come from "
-            "--print, update them there and pass --store-only; otherwise delete them",
+@dataclass(frozen=True, slots=True)
+class ConnectRequest:
+    """Which cluster to connect or disconnect."""
+
+    site: Site
+    runs_namespace: str
+    cluster_namespace: str
+    cluster_name: str
+    cluster_config: Cluster | None
+    """The Cluster's part of the config file. None to undo, which also works once that part is gone."""
+    may_lack_hooks: bool = False
+    """Whether a Python program has exported the manifests, and may have added hooks that `site` lacks."""
+
+    @classmethod
+    def for_target(cls, site: Site, target: Target, *, undo: bool) -> "ConnectRequest":
+        """Return the request for the target cluster. Only with `undo` may the config file lack that cluster."""
+        namespace = target.parameters.cluster_namespace
+        name = target.parameters.cluster_name
+        if undo:
+            return cls(site, target.namespace, namespace, name, cluster_config=None)
+
+        for cluster in site.clusters:
+            if cluster.namespace == namespace and cluster.name == name:
+                return cls(site, target.namespace, namespace, name, cluster_config=cluster)
+
+        cause = target.unlisted_cluster_warning or f"{namespace}/{name} is not in the config file"
+        cause = cause.rstrip("?")  # the warning may end with "did you mean ...?"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: add it to `clusters`, or name another cluster")
+
+    @property
+    def accounts(self) -> tuple[Account, ...]:
+        return required_accounts(self.site, self.cluster_config) if self.cluster_config else ()
+
+    def storage_notes(self, workload: Client) -> list[str]:
+        """Return the notes on storage in the workload cluster that the config file does not cover."""
+        if self.cluster_config is None or not self.site.enforces(self.cluster_config):
+            return []
+        detected = detect(workload, volume_policy(self.site, self.cluster_config), list_pool_keys(self.cluster_config))
+        return list(detected.notes(held=self.site.preconditions.local_volumes))
+
+    def run(  # noqa: PLR0913 - the flags of the command
+        self,
+        management: Client,
+        access: KubeconfigAndContext,
+        server: str | None,
+        *,
+        store_only: bool,
+        confirm: Callable[[list[str]], None],
+        report: Callable[[str], None],
+    ) -> dict[str, Any]:
+        """Connect or disconnect the cluster, and return the document of `-o json`.
+
+        `access` is the operator's kubeconfig and context for the workload cluster, and `server` is the address to store
+        for runs. With `store_only`, the workload cluster is not changed. `confirm` receives the warnings, and raises
+        unless the operator accepts them. `report` receives each line of progress.
+        """
+        require_url(server)
+        workload = WorkloadCluster(management, self.cluster_namespace, self.cluster_name)
+        connector = Connector(
+            workload, self.runs_namespace, confirm=confirm, report_progress=report, may_lack_hooks=self.may_lack_hooks
         )
+
+        if self.cluster_config is None:
+            self._undo(connector, access, store_only=store_only)
+            return self._build_document(connector, server="", notes=[])
+
+        kubeconfig, context = access
+        with workload.open_client(kubeconfig, context) as client:
+            stored_server = connector.connect(client, self.accounts, server, store_only=store_only)
+            notes = self.storage_notes(client)
+        for note in notes:
+            report(f"{workload}: {note}")
+        return self._build_document(connector, stored_server, notes)
+
+    def _build_document(self, connector: Connector, server: str | None, notes: list[str]) -> dict[str, Any]:
+        accounts = [_describe_account(account) for account in self.accounts]
+        return {
+            "cluster": str(connector.workload_cluster),
+            "connected": bool(accounts),
+            "server": server if accounts else "",
+            "accounts": accounts,
+            "changes": connector.change_messages,
+            "notes": notes,
+        }
+
+    @staticmethod
+    def _undo(connector: Connector, access: KubeconfigAndContext, *, store_only: bool) -> None:
+        if store_only:
+            connector.undo(client=None)
+            return
+        # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
+        with ExitStack() as stack:
+            try:
+                client = stack.enter_context(connector.workload_cluster.open_client(*access))
+            except CommandError as error:
+                raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
+            connector.undo(client)
+
+
+def _describe_account(account: Account) -> dict[str, Any]:
+    rights = [describe_grant(grant) for grant in account.grants]
+    return {"name": account.name, "secret": account.kubeconfig_secret_name, "rights": rights}

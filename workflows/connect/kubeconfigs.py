@@ -17,8 +17,7 @@ from workflows.connect.objects import CONNECT_MANAGER, MANAGED_BY, WriteRequest,
 from workflows.manifests.metadata import build_manifest, build_metadata
 from workflows.yamls import plain as yamls
 
-STORE_LABEL = f"{KEY_PREFIX}kubeconfigs"
-"""The label of each Secret that `connect` has stored a kubeconfig in."""
+STORE_LABEL = f"{KEY_PREFIX}kubeconfigs"  # on each Secret that `connect` has stored a kubeconfig in
 _MARK_WITHOUT_SERVER = "true"
 _FIRST_LINE = b"# Written by capi-rollout connect.\n"
 
@@ -28,8 +27,7 @@ class Credential:
     """The token of a ServiceAccount, and the CA with which to verify its cluster."""
 
     account_name: str
-    ca_data: str
-    """The cluster's CA certificates, as base64 of PEM."""
+    ca_data: str  # the cluster's CA certificates, as base64 of PEM
     token: str = field(repr=False)
 
     def to_kubeconfig(self, cluster: str, server: str) -> bytes:
@@ -48,10 +46,8 @@ class Credential:
 class KubeconfigStore:
     """One Cluster's view of the Secrets in `argo.namespace` that hold the kubeconfigs."""
 
-    runs_namespace: str
-    """The namespace of the Secrets."""
+    runs_namespace: str  # of the Secrets
     cluster_namespace: str
-    """The namespace of the Cluster."""
     cluster_name: str
     secrets: Mapping[str, Object] = field(repr=False)
 

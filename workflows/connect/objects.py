@@ -34,8 +34,6 @@ CONNECT_MANAGER = "capi-rollout-connect"
 
 
 class ObjectRef(NamedTuple):
-    """What identifies an object in a cluster."""
-
     kind: str
     namespace: str
     name: str
@@ -46,8 +44,6 @@ class ObjectRef(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class WriteRequest:
-    """A request to create, update or delete one object."""
-
     verb: Literal["create", "update", "delete"]
     body: Object = field(repr=False)
 

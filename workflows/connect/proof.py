@@ -30,20 +30,8 @@ from workflows.connect.workload import WORKLOAD_LIMITS, open_kubeconfig_client
 from workflows.terminal.problem import CommandError
 
 T = TypeVar("T")
-MAX_ATTEMPTS = 60
-"""How often to ask whether Kubernetes has issued a token or noticed a role."""
+MAX_ATTEMPTS = 60  # to ask whether Kubernetes has issued a token or noticed a role
 RETRY_SECONDS = 0.25
-"""The seconds between two attempts."""
-
-
-def _poll(client: Client, read: Callable[[], T], *, until: Callable[[T], object]) -> T:
-    """Return the first result that satisfies `until`, or else the last one."""
-    for _ in range(MAX_ATTEMPTS):
-        result = read()
-        if until(result):
-            break
-        client.wait(RETRY_SECONDS)
-    return result
 
 
 def read_credential(client: Client, account: str) -> Credential:
@@ -98,14 +86,7 @@ def try_at_operator_address(operator: Client, account: Account, credential: Cred
 
 
 def _verify_account(client: Client, account: Account) -> None:
-    """Raise `CommandError` unless runs can use the account."""
-    _wait_for_rights(client, account)
-    if account.name == READER_ACCOUNT:
-        _verify_reader(client)
-
-
-def _wait_for_rights(client: Client, account: Account) -> None:
-    """Wait until the account has all its rights. Raise `CommandError` if it does not get them."""
+    """Wait until the account has all its rights. Raise `CommandError` unless runs can use it."""
     fault = _poll(client, lambda: _find_fault(client, account), until=lambda fault: not fault)
     if fault:
         advice = "apply what the same command prints with --print"
@@ -113,6 +94,8 @@ def _wait_for_rights(client: Client, account: Account) -> None:
             secret = f"{ACCOUNT_NAMESPACE}/{account.name}"
             advice = f"check --server; or, for a new token, delete Secret {secret} and repeat the command"
         raise CommandError(Exit.FORBIDDEN, f"{account.name} {fault}. No kubeconfig was stored. Next: {advice}")
+    if account.name == READER_ACCOUNT:
+        _verify_reader(client)
 
 
 def _find_fault(client: Client, account: Account) -> str:
@@ -152,3 +135,13 @@ def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) ->
                 denied = replace(grant, verbs=(verb,), resources=(resource,), names=(name,) if name else ())
                 missing.append(describe_grant(denied))
     return missing
+
+
+def _poll(client: Client, read: Callable[[], T], *, until: Callable[[T], object]) -> T:
+    """Return the first result that satisfies `until`, or else the last one."""
+    for _ in range(MAX_ATTEMPTS):
+        result = read()
+        if until(result):
+            break
+        client.wait(RETRY_SECONDS)
+    return result

@@ -49,8 +49,7 @@ class VolumeQuestion:
 
     message: str
     remedies: tuple[Remedy, ...]
-    blocks_runs: bool
-    """Whether runs wait until the config file has an answer."""
+    blocks_runs: bool  # whether runs wait until the config file has an answer
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +58,9 @@ class DetectedStorage:
 
     proposed_entries: tuple[StorageEntry, ...] = ()
     """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
-    local_volume_claims: tuple[str, ...] = ()
-    """The claims with a node-local volume that no system looks after."""
-    read_errors: tuple[str, ...] = ()
-    """Why the result may be incomplete."""
-    questions: tuple[VolumeQuestion, ...] = ()
-    """The other volumes that the config file must account for, each with the lines that would do so."""
+    local_volume_claims: tuple[str, ...] = ()  # those with a node-local volume that no system looks after
+    read_errors: tuple[str, ...] = ()  # why the result may be incomplete
+    questions: tuple[VolumeQuestion, ...] = ()  # the other volumes that the config file must account for
 
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""

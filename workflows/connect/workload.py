@@ -115,9 +115,8 @@ class WorkloadCluster:
         if machines.isdisjoint(nodes):
             raise CommandError(
                 Exit.REFUSED,
-                f"{client.connection.server_url} is not cluster {self}: "
-                "none of its Nodes belongs to one of that Cluster's "
-                f"Machines. Next: {ACCESS_HINT} with access to {self.name}",
+                f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that "
+                f"Cluster's Machines. Next: {ACCESS_HINT} with access to {self.name}",
             )
 
 

@@ -1,7 +1,7 @@
 """Review the rights of each workload cluster's accounts, with the kubeconfigs that runs use.
 
 `connect` creates these accounts. They can fall behind the config file, for example when a new check needs another
-right. This module makes the requests, and `checks.connection` reports the results.
+right. This module makes the requests, and `checks.credentials` reports the results.
 """
 
 from collections.abc import Iterator
@@ -30,25 +30,19 @@ class AccountReview:
     """The result of testing one account. It passed if both messages are empty."""
 
     account: Account
-    unusable_reason: str = ""
-    """Why runs cannot use the account."""
-    read_error: str = ""
-    """The error that prevented the review, such as an unreachable workload cluster."""
+    unusable_reason: str = ""  # why runs cannot use the account
+    read_error: str = ""  # what prevented the review, such as an unreachable workload cluster
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterAccess:
-    """Whether one cluster is connected, and the review of each account that its runs use."""
-
     cluster: Cluster
     is_connected: bool = False
     account_reviews: tuple[AccountReview, ...] = ()
-    read_error: str = ""
-    """Why the Secrets could not be read."""
+    read_error: str = ""  # why the Secrets could not be read
 
 
 def review_access(client: Client, site: Site) -> tuple[ClusterAccess, ...]:
-    """Return the state of each configured cluster's accounts."""
     read_secret = make_secret_reader(client, site.argo.namespace)
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         return tuple(threads.map(partial(_review_cluster, read_secret, site), site.clusters))
@@ -59,7 +53,7 @@ def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     read_secret = make_secret_reader(client, site.argo.namespace)
     clusters = []
     for cluster in site.enforced:
-        key = _kubeconfig_key(cluster)
+        key = talosconfig_key(cluster.namespace, cluster.name)
         with suppress(KubeError):  # the check `connection` reports unreadable Secrets
             accounts = _accounts_in_use(site, cluster, connected=False)
             if not all(read_secret(account.kubeconfig_secret_name, key) for account in accounts):
@@ -67,14 +61,9 @@ def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     return clusters
 
 
-def _kubeconfig_key(cluster: Cluster) -> str:
-    """Return the cluster's key in a Secret of kubeconfigs. It is the same as for its talosconfig."""
-    return talosconfig_key(cluster.namespace, cluster.name)
-
-
 def _review_cluster(read_secret: SecretReader, site: Site, cluster: Cluster) -> ClusterAccess:
     """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
-    key = _kubeconfig_key(cluster)
+    key = talosconfig_key(cluster.namespace, cluster.name)  # kubeconfigs are stored under the same key
     try:
         # `connect` writes this key to mark the cluster as connected.
         mark_key = connected_marker_key(cluster.namespace, cluster.name)

@@ -2,9 +2,6 @@
 
 The `doctor` command runs them, and the table in docs/rules.md is generated from the list. Each check takes the
 `DoctorFacts` that were read from the cluster, and yields rows for the report.
-
-The *gate* is the admission policy that blocks a machine's removal until a run permits it. A cluster in enforce mode has
-one, and a cluster in watch mode does not.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -29,7 +26,6 @@ from workflows.doctor.checks import (
     argo,
     argo_cd,
     argo_defaults,
-    around,
     credentials,
     gate,
     health,
@@ -63,12 +59,9 @@ class DoctorCheck:
 
     name: str
     requirement: str
-    """The requirement that the check verifies."""
-    inspect_command: str
-    """A command with which the user can inspect this manually."""
+    inspect_command: str  # with which the user can inspect this manually
     evaluate: Callable[[DoctorFacts], Iterator[ResultRow]]
-    may_fail_during_startup: bool = False
-    """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
+    may_fail_during_startup: bool = False  # just after an installation, until a cache is filled or a pod has started
     is_prerequisite: bool = False
     """Whether the requirement must be met before an installation, so that `init` and `install` check it too.
 
@@ -373,7 +366,7 @@ CHECKS = (
         name="notify",
         requirement="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
         inspect_command="kubectl get secrets -A",
-        evaluate=around.receivers,
+        evaluate=unattended.check_receivers,
         is_prerequisite=True,
     ),
     DoctorCheck(

@@ -43,9 +43,7 @@ from workflows.plan.undrained import ControlPlaneWorkloads, read_control_plane_w
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
-_ANY_NAME = ""
-"""In an access review, the name that asks about every object of a kind."""
-
+_ANY_NAME = ""  # in an access review, it asks about every object of a kind
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -64,45 +62,12 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
             for account in expected.required_accounts(site)
         },
         cluster_access=access.review_access(client, site),
-        volume_surveys=_survey_clusters(client, site),
+        volume_surveys=_survey_volumes(client, site),
         undrained_workloads=_survey_control_planes(client, facts),
         health_check_results=_try_health_checks(client, site),
         gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),
         protection_test_results=_probe_clusters(client, protected_clusters, _prove_protection),
     )
-
-
-def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...]:
-    """Evaluate each health check of every enforced cluster once."""
-    checks = []
-    for cluster in site.enforced:
-        for check in collect_cluster_checks(site, cluster):
-            checks.append((cluster.namespace, cluster.name, check))
-    return evaluate_checks_once(client, site.argo.namespace, checks)
-
-
-def _probe_clusters(
-    client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
-) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
-    """Probe an admission policy for each cluster, and return the results by namespace and name."""
-    keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    return {key: _result_or_error(probe_policy, client, *key) for key in keys}
-
-
-def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
-    """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
-    reviewer = client.reviewer_for(f"{rbac.service_account_namespace(site, account)}:{account}")
-    missing: list[str] = []
-    for role in rbac.list_bound_roles(site):
-        if account not in role.service_account_names:
-            continue
-        for rule in role.rules:
-            # An access review needs only the group and the resource, not a kind's name or versions.
-            kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
-            names = rule.resource_names or (_ANY_NAME,)
-            for name in names:
-                missing += missing_permissions(reviewer, kinds, role.namespace, rule.verbs, name)
-    return missing
 
 
 def collect_stored_objects(client: Client, site: Site, template: Object | None = None) -> DoctorFacts:
@@ -118,9 +83,8 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
     cluster_keys = [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters]
     clusters = _get_all(client, cluster_keys)
 
-    lists = _list_all(
-        client, [*expected.list_requests(site), *expected.control_plane_requests(site, clusters.values())]
-    )
+    requests = [*expected.list_requests(site), *expected.control_plane_requests(site, clusters.values())]
+    lists = _list_all(client, requests)
 
     config_maps = expected.controller_config_maps(lists[DEPLOYMENT, ALL_NAMESPACES])
     objects = clusters | _get_all(client, [*expected.object_keys(site), *config_maps])
@@ -174,7 +138,6 @@ def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
 
 
 def _get_all(client: Client, keys: Iterable[ObjectKey]) -> dict[ObjectKey, Object | KubeError]:
-    """Fetch each distinct object once, and return it or the error of its request."""
     return {key: _result_or_error(client.get, *key) for key in dict.fromkeys(keys)}
 
 
@@ -199,6 +162,30 @@ def _result_or_error(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs)
         return error
 
 
+def _probe_clusters(
+    client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
+) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
+    """Probe an admission policy for each cluster, and return the results by namespace and name."""
+    keys = [(cluster.namespace, cluster.name) for cluster in clusters]
+    return {key: _result_or_error(probe_policy, client, *key) for key in keys}
+
+
+def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
+    """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
+    reviewer = client.reviewer_for(f"{rbac.service_account_namespace(site, account)}:{account}")
+    missing: list[str] = []
+    for role in rbac.list_bound_roles(site):
+        if account not in role.service_account_names:
+            continue
+        for rule in role.rules:
+            # An access review needs only the group and the resource, not a kind's name or versions.
+            kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
+            names = rule.resource_names or (_ANY_NAME,)
+            for name in names:
+                missing += missing_permissions(reviewer, kinds, role.namespace, rule.verbs, name)
+    return missing
+
+
 def _prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
     """Test the gate's admission policy, and then whether it enforces the expiry of permits.
 
@@ -221,7 +208,6 @@ def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
 
 
 def _prove_protection(client: Client, namespace: str, name: str) -> PolicyTestResult:
-    """Test the admission policy of `protect`."""
     return check_policy(client, namespace, name, _probe_protection)
 
 
@@ -240,7 +226,7 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     return PolicyProblem("no admission policy rejected the probe")
 
 
-def _survey_clusters(client: Client, site: Site) -> dict[str, VolumeSurvey | str]:
+def _survey_volumes(client: Client, site: Site) -> dict[str, VolumeSurvey | str]:
     """Return the result or the error for each cluster whose runs read its volumes, by NAMESPACE/NAME."""
     clusters = site.enforced if site.preconditions.local_volumes else ()
     secrets = make_secret_reader(client, site.argo.namespace)
@@ -276,3 +262,12 @@ def _survey_control_planes(client: Client, facts: DoctorFacts) -> dict[str, Cont
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         results = threads.map(survey, clusters)
     return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}
+
+
+def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...]:
+    """Evaluate each health check of every enforced cluster once."""
+    checks = []
+    for cluster in site.enforced:
+        for check in collect_cluster_checks(site, cluster):
+            checks.append((cluster.namespace, cluster.name, check))
+    return evaluate_checks_once(client, site.argo.namespace, checks)

@@ -11,10 +11,8 @@ from workflows.holding.deployments import find_container, read_env_var, read_fla
 
 CONTROLLER_IMAGE = "workflow-controller"
 DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
-_TOP_LEVEL_HELM_VALUES = ("executor", "artifactRepository")
-"""The settings that Argo's Helm chart does not put under the value `controller`."""
-_TRUE_FLAG_VALUES = ("1", "t", "true")
-"""The spellings of true that Go accepts for a boolean flag, in lower case."""
+_TOP_LEVEL_HELM_VALUES = ("executor", "artifactRepository")  # Argo's Helm chart does not put these under `controller`
+_TRUE_FLAG_VALUES = ("1", "t", "true")  # the spellings that Go accepts for a boolean flag, in lower case
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +30,9 @@ class ArgoController:
     @property
     def watched_namespace(self) -> str:
         """The only namespace that the controller watches. Empty if it watches all."""
-        if from_flags := managed_namespace(self.deployment):
-            return from_flags
-        return str(self.get_setting("namespace") or "")
+        return managed_namespace(self.deployment) or str(self.get_setting("namespace") or "")
 
     def get_env_var(self, name: str) -> str:
-        """Return the value of one of the controller's environment variables, or "" if it is unset."""
         container = find_container(self.deployment, CONTROLLER_IMAGE) or {}
         return read_env_var(self.deployment, container, name)
 

@@ -13,8 +13,7 @@ from guards.kube.ports import Object
 from workflows.holding.deployments import find_container
 
 SIDERO_IMAGE = "sidero-controller-manager"
-PROVIDER_LABEL = "cluster.x-k8s.io/provider"
-"""The label that clusterctl and the Cluster API Operator put on each provider's objects."""
+PROVIDER_LABEL = "cluster.x-k8s.io/provider"  # set by clusterctl and the Cluster API Operator
 _EVERY_KEY = ""
 _IMAGE_PATTERNS = (
     "workflow-controller",
@@ -36,8 +35,7 @@ class ConfigMapUse(NamedTuple):
     """A ConfigMap, or one key of it, from which a container takes environment variables."""
 
     name: str
-    key: str
-    """The key that the container takes, or `_EVERY_KEY`."""
+    key: str  # or `_EVERY_KEY`
 
     def includes(self, key: str) -> bool:
         return self.key in (_EVERY_KEY, key)

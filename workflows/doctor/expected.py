@@ -59,13 +59,11 @@ from workflows.site.storage_levels import StorageHook
 class HookTemplate(NamedTuple):
     """The Argo template that a hook runs."""
 
-    owner: ObjectKey
-    """The WorkflowTemplate or ClusterWorkflowTemplate that contains it."""
+    owner: ObjectKey  # the WorkflowTemplate or ClusterWorkflowTemplate that contains it
     name: str
 
 
 def expected_namespaces(site: Site) -> list[str]:
-    """Return the namespaces that must exist."""
     needed = [site.argo.namespace]
     if site.has_trigger:
         needed.append(site.trigger_namespace)
@@ -202,7 +200,6 @@ def _protection_objects(site: Site) -> Iterator[ObjectKey]:
 
 
 def _run_objects(site: Site) -> Iterator[ObjectKey]:
-    """Yield the templates and triggers of runs."""
     runs_namespace = site.argo.namespace
     yield ObjectKey(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
     for template in referenced_templates(site):
@@ -241,8 +238,6 @@ def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[Ob
 
 
 class ListRequest(NamedTuple):
-    """A request for all objects of one kind in a namespace."""
-
     kind: Kind
     namespace: str
     label_selector: str = ""

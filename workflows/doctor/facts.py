@@ -35,31 +35,23 @@ class DoctorFacts:
 
     site: Site
     now: datetime
-    context_name: str
-    """The name of the kubeconfig context in use."""
+    context_name: str  # of the kubeconfig
     overridden_contexts: tuple[str, ...]
     """The `current-context` values of later files in $KUBECONFIG, which the first file overrides."""
     served_versions: Mapping[Kind, str | KubeError]
-    """The API version at which the server serves each kind, or the discovery error."""
     objects_by_key: Mapping[ObjectKey, Object | KubeError]
-    """Individually fetched objects, or the error from fetching them."""
-    listed_objects: Mapping[tuple[Kind, str], list[Object] | KubeError]
-    """The results of list requests, or their errors, keyed by (kind, namespace)."""
-    missing_permissions: Mapping[str, list[str] | KubeError]
-    """The required RBAC permissions that each ServiceAccount lacks, keyed by its name."""
+    listed_objects: Mapping[tuple[Kind, str], list[Object] | KubeError]  # by kind and namespace
+    missing_permissions: Mapping[str, list[str] | KubeError]  # the required ones, by ServiceAccount
     gate_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError]
     """For each Cluster in enforce mode, the result of testing whether its admission policy is active.
 
     The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """
     cluster_access: tuple[ClusterAccess, ...] = ()
-    """For each workload cluster, whether it is connected and whether its accounts work."""
-    pending_secret_names: frozenset[str] = frozenset()
-    """During an installation, the Secrets that `connect` has yet to write."""
+    pending_secret_names: frozenset[str] = frozenset()  # during an installation, those that `connect` has yet to write
     volume_surveys: Mapping[str, VolumeSurvey | str] = field(default_factory=dict)
     """By NAMESPACE/NAME, each Cluster's volumes that the config file does not cover, or the read error."""
     health_check_results: tuple[CheckEvaluation, ...] = ()
-    """The current result of each configured health check."""
     protection_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError] = field(default_factory=dict)
     """For each Cluster that has `protect`, the result of testing that admission policy. Keyed by (namespace, name)."""
     undrained_workloads: Mapping[str, ControlPlaneWorkloads] = field(default_factory=dict)

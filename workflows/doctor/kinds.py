@@ -1,7 +1,4 @@
-"""Kubernetes kinds that only the `doctor` and `init` commands read, with the user's credentials.
-
-The workflow's pods never read them.
-"""
+"""Kubernetes kinds that only `doctor`, `init` and `install` read, with the user's credentials, and never a run."""
 
 from typing import NamedTuple
 
@@ -21,13 +18,10 @@ CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcede
 _ADMISSION = "admissionregistration.k8s.io"
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
 
-ALL_NAMESPACES = ""
-"""Namespace argument for all namespaces, or for a cluster-scoped kind."""
+ALL_NAMESPACES = ""  # also the namespace argument for a cluster-scoped kind
 
 
 class ObjectKey(NamedTuple):
-    """The kind, namespace and name that identify one Kubernetes object."""
-
     kind: Kind
     namespace: str
     name: str

@@ -16,8 +16,6 @@ _CHECKS_SHOWN_AS_NOTES = ("clusters", "gate-provider")
 
 @dataclass(frozen=True, slots=True)
 class UnmetPrerequisites:
-    """The prerequisites that the management cluster does not meet."""
-
     upgrade_messages: tuple[str, ...]
     """How to upgrade each controller that is too old. Cluster API comes before its provider, as clusterctl needs."""
     is_unsupported: bool
@@ -56,8 +54,7 @@ def _select_prerequisite_checks() -> list[DoctorCheck]:
     checks = [check for check in CHECKS if check.is_prerequisite]
     for check in CHECKS:
         if part := check.evaluate_prerequisite:
-            partial_check = replace(check, evaluate=part)
-            checks.append(partial_check)
+            checks.append(replace(check, evaluate=part))
     return checks
 
 

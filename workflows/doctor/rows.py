@@ -18,17 +18,10 @@ class ResultRow:
     """One result of a check. A check can have several, such as one for each cluster."""
 
     severity: Severity
-    message: str
-    """What the check observed."""
-    next_command: str = ""
-    """The command that the user should run to fix or inspect the problem.
-
-    If empty, the check's default inspection command is shown.
-    """
-    upgrade_message: str = ""
-    """If a controller is too old: to which release to upgrade it, and how."""
-    cluster_name: str = ""
-    """The cluster that the row concerns, which is also the prefix of `message`. Only `for_cluster` sets it."""
+    message: str  # what the check observed
+    next_command: str = ""  # fixes or shows the problem; if empty, the check's `inspect_command` is shown
+    upgrade_message: str = ""  # if a controller is too old: to which release to upgrade it, and how
+    cluster_name: str = ""  # also the prefix of `message`; only `for_cluster` sets it
 
     def for_cluster(self, cluster: str) -> "ResultRow":
         """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
@@ -39,12 +32,11 @@ class ResultRow:
 
 
 def good(message: str) -> ResultRow:
-    """Return a passing row that says what the check observed."""
     return ResultRow(Severity.GOOD, message)
 
 
 def failure_row(message: str, next_command: str = "") -> ResultRow:
-    """Return a row that makes `doctor` fail. `next_command` fixes or shows the problem."""
+    """Return a row that makes `doctor` fail."""
     return ResultRow(Severity.BAD, message, next_command)
 
 

@@ -13,18 +13,15 @@ from workflows.terminal import program
 SYMBOLS = {Severity.GOOD: "✔", Severity.BAD: "✖", Severity.UNKNOWN: "⚠"}
 COLOURS = {Severity.GOOD: "green", Severity.BAD: "red", Severity.UNKNOWN: "yellow"}
 NAME_WIDTH = max(len(check.name) for check in CHECKS)
-MARGIN = " " * (len("✔ ") + NAME_WIDTH + len("  "))
-"""The indent of the message column, which follows the symbol and the check's name."""
+MARGIN = " " * (len("✔ ") + NAME_WIDTH + len("  "))  # the indent of the message, after the symbol and the name
 MIN_COMMAND_INDENT = 4
 MIN_MESSAGE_COLUMNS = 20
 NO_COLOUR = ""
 MAX_CLUSTERS_SHOWN = 6
-MAX_MESSAGE_CHARS = 500
-"""Maximum characters shown of a row's message, much of which is external text."""
+MAX_MESSAGE_CHARS = 500  # much of a row's message is external text
 
 CheckResults = Iterable[tuple[DoctorCheck, ResultRow]]
-ColouredLine = tuple[str, str]
-"""One output line and its colour."""
+ColouredLine = tuple[str, str]  # a line and its colour
 
 
 def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:

@@ -60,8 +60,7 @@ class SettingEffect(NamedTuple):
     """What a setting of the workflow controller does to runs."""
 
     severity: Severity
-    path: str
-    """Where the setting is in the controller's ConfigMap, such as `artifactRepository.archiveLogs`."""
+    path: str  # in the controller's ConfigMap, such as `artifactRepository.archiveLogs`
     description: str
 
 
@@ -87,18 +86,13 @@ def _check_workflow_settings(defaults: Object) -> Iterator[SettingEffect]:
     # The default exit hook does not run for rollouts.
     lifecycle_hooks = get_dict(defaults, "hooks").keys() - {"exit"}
     for name in sorted(lifecycle_hooks):
-        yield SettingEffect(
-            Severity.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_SEES_WRONG_STATUS}"
-        )
-    metrics_mention_status = "status" in str(defaults.get("metrics"))
-    if metrics_mention_status:
+        effect = f"delays the report until it ends, and {_SEES_WRONG_STATUS}"
+        yield SettingEffect(Severity.UNKNOWN, f"hooks.{name}", effect)
+    if "status" in str(defaults.get("metrics")):
         yield SettingEffect(Severity.UNKNOWN, "metrics", _SEES_WRONG_STATUS)
     if defaults.get("podDisruptionBudget") is not None:
-        yield SettingEffect(
-            Severity.UNKNOWN,
-            "podDisruptionBudget",
-            "can block the drain that a step waits for in a self-managed cluster",
-        )
+        effect = "can block the drain that a step waits for in a self-managed cluster"
+        yield SettingEffect(Severity.UNKNOWN, "podDisruptionBudget", effect)
 
     description_by_field = {
         "synchronization": CAN_QUEUE_RUNS,
@@ -141,9 +135,8 @@ def _check_template_defaults(defaults: Object) -> Iterator[SettingEffect]:
     if get_int(template_defaults, "parallelism") == 0:
         yield SettingEffect(Severity.BAD, "templateDefaults.parallelism", _PREVENTS_STEPS)
     if get_field(template_defaults, "retryStrategy", "affinity") is not None:
-        yield SettingEffect(
-            Severity.UNKNOWN, "templateDefaults.retryStrategy.affinity", "can leave a retried step without a Node"
-        )
+        effect = "can leave a retried step without a Node"
+        yield SettingEffect(Severity.UNKNOWN, "templateDefaults.retryStrategy.affinity", effect)
 
 
 def _check_single_pod_limit(defaults: Object, workflow_template: Object) -> Iterator[SettingEffect]:
@@ -154,9 +147,8 @@ def _check_single_pod_limit(defaults: Object, workflow_template: Object) -> Iter
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
         if get_int(defaults, *path) == 1 and ROUNDS_TEMPLATE in _names_at(workflow_template, "spec", "templates"):
-            yield SettingEffect(
-                Severity.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"
-            )
+            effect = "is 1, so no round or hook can run beside its step; use 2 or more"
+            yield SettingEffect(Severity.BAD, ".".join(path), effect)
 
 
 def _names_at(parent: Object, *path: str) -> set[str]:

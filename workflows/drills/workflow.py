@@ -25,7 +25,6 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 POLL_INTERVAL_SECONDS = 2.0
-"""The seconds between two polls of the Workflow."""
 _CONTROLLER_START_TIMEOUT = 2 * STUCK_POD_GRACE
 """How long a Workflow may have no phase before the drill concludes that no controller watches it."""
 _DOCTOR_COMMAND = "capi-rollout doctor"

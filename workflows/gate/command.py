@@ -87,9 +87,8 @@ def _parse_lifetime(text: str) -> timedelta:
     except ValueError as error:
         raise CommandError(Exit.USAGE, f"--for: {error}") from error
     if not lifetime:
-        raise CommandError(
-            Exit.USAGE, "--for is zero, so the override would admit nothing. Next: pass for example --for 30m"
-        )
+        message = "--for is zero, so the override would admit nothing. Next: pass for example --for 30m"
+        raise CommandError(Exit.USAGE, message)
     return lifetime
 
 
@@ -133,9 +132,8 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
         if value == "":
             raise CommandError(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:
-        raise CommandError(
-            Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each"
-        )
+        message = "--workloads and --hooks-of exclude each other. Next: run the command once for each"
+        raise CommandError(Exit.USAGE, message)
 
     request = SkipRequest(
         replacement_name=replacement,
@@ -185,9 +183,8 @@ def _gate_editor(options: ClusterOptions, reason: str) -> "Iterator[GateEditor]"
     from workflows.gate.change import GateEditor
 
     if len(reason) > MAX_REASON_LENGTH:
-        raise CommandError(
-            Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {MAX_REASON_LENGTH}"
-        )
+        message = f"--reason has {len(reason)} characters. Next: shorten it to {MAX_REASON_LENGTH}"
+        raise CommandError(Exit.USAGE, message)
     target = options.resolve_target()
     with options.connect() as client:
         yield GateEditor(

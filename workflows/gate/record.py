@@ -10,8 +10,7 @@ from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import format_timestamp, permit_entry, with_status
 from guards.kube.ports import Object
 
-MAX_HISTORY_ENTRIES = 20
-"""The number of entries that `status.overrideHistory` keeps."""
+MAX_HISTORY_ENTRIES = 20  # of `status.overrideHistory`
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,8 +32,7 @@ from workflows.live.next_run import predict_refusals
 from workflows.live.notices.quorum import lost_quorum_notices
 from workflows.live.situation import Situation
 
-_GATE_STATE_RULES = ("gate", "override")
-"""These rules only say that the gate is down or already open, which is no risk of the removal itself."""
+_GATE_STATE_RULES = ("gate", "override")  # they only say that the gate is down or open, which is no risk of the removal
 _MAX_REASON_CHARS = 1_000
 
 

@@ -25,19 +25,12 @@ class SkipNotApplicable(Exception):
 
 @dataclass(frozen=True, slots=True)
 class SkipRequest:
-    """The flags of one `gate skip` command."""
+    """The flags of one `gate skip`. Without `hooks_machine_name` or `only_workloads`, the replacement is closed."""
 
-    replacement_name: str
-    """The name of the open replacement, which is normally that of its old Machine."""
-    hooks_machine_name: str = ""
-    """The machine whose `afterMachine` hooks are skipped.
-
-    If neither this nor `only_workloads` is set, the whole replacement is closed.
-    """
-    expected_since: str = ""
-    """The `Replacement.started_at_rfc3339` that the operator has seen. If empty, any is accepted."""
-    only_workloads: bool = False
-    """Whether only the record's baseline is dropped."""
+    replacement_name: str  # normally that of its old Machine
+    hooks_machine_name: str = ""  # the machine whose `afterMachine` hooks are skipped
+    expected_since: str = ""  # the `Replacement.started_at_rfc3339` that the operator has seen; if empty, any
+    only_workloads: bool = False  # drop only the record's baseline
 
 
 def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:

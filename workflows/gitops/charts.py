@@ -12,7 +12,7 @@ objects. The finding's rule is `unread` if the chart may well be correct, and `b
 A chart is untrusted, so helm runs with limits on its time, its output and the files that it reads.
 
 `verify` renders a chart offline. If a template calls `lookup` to read the cluster, or `now` to read the clock, the
-deployed objects may differ from the rendered ones. `find_external_input` detects this by searching the text of the
+deployed objects may differ from the rendered ones. `_find_external_input` detects this by searching the text of the
 template *actions*, which are the parts between `{{` and `}}`. It evaluates nothing, so a call in a branch that is never
 taken counts too.
 """
@@ -45,7 +45,6 @@ _SOURCE_COMMENT = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 HELM_TIMEOUT_SECONDS = 120
 MAX_OUTPUT_CHARS = 64 * 2**20
-"""The maximum size of one chart's rendered manifests, in characters."""
 
 _CLUSTER_LOOKUP = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
 """Matches the template expressions that read the cluster or the release's history."""
@@ -55,8 +54,11 @@ _VARYING_CALL = re.compile(r"(?<![\w.$])(now|ago|date|dateInZone|htmlDate|randIn
 Two renderings in a row may agree, as with today's date, although the deployed chart differs. Functions that return
 random text are not listed, because their output differs in every rendering.
 """
-_NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
-"""A comment or a string in a template action."""
+_NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)  # a comment or a string in a template action
+
+
+class RenderError(Exception):
+    """Raised if helm produces no output that can be verified. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,12 +68,9 @@ class ChartRelease:
     name: str
     namespace: str
     values_texts: tuple[str, ...]
-    node: YamlNode
-    """The YAML node that declares the release."""
-    set_arguments: tuple[str, ...] = ()
-    """`key=value` arguments for `--set`."""
-    values_files: tuple[str, ...] = ()
-    """The files from which `values_texts` were read."""
+    node: YamlNode  # the YAML node that declares the release
+    set_arguments: tuple[str, ...] = ()  # `key=value` arguments for `--set`
+    values_files: tuple[str, ...] = ()  # the files from which `values_texts` were read
 
 
 class Charts:
@@ -109,10 +108,7 @@ class Charts:
         return None
 
     def _belongs_to_chart(self, chart_folder: str, path: str) -> bool:
-        """Return whether the path belongs to the chart.
-
-        A chart at the repository root has only the usual chart files, or it would claim every manifest.
-        """
+        """A chart at the repository root has only the usual chart files, or it would claim every manifest."""
         if chart_folder not in self._root_charts:
             return True
         top_level_name = os.path.relpath(path, chart_folder).partition("/")[0]
@@ -162,10 +158,7 @@ class Charts:
 
 
 def _render_failure(folder: str, release: ChartRelease | None, place: SourceLocation, error: str) -> VerifyFinding:
-    """Return the finding for a Helm chart that failed to render.
-
-    It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
-    """
+    """Return an error, or only a warning if the chart lacks its dependencies or needs values from elsewhere."""
     template_command = f"helm template {shell.quote_path(folder)}"
     if MISSING_DEPENDENCY_ERROR in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
@@ -200,10 +193,6 @@ def _verify_command(folder: str, release: ChartRelease | None) -> str:
     """Return the shell command with which the user can render the chart and verify the result."""
     name = f"{shell.name_or_placeholder(release.name)} " if release else ""
     return build_and_verify_command(f"helm template {name}{shell.quote_path(folder)}")
-
-
-class RenderError(Exception):
-    """Raised if helm produces no output that can be verified. The message gives the reason."""
 
 
 def _render_chart(helm: str, folder: str, release: ChartRelease | None, files: FileReader, top: str) -> tuple[str, str]:

@@ -44,10 +44,7 @@ class VerifyFinding:
 
 
 def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
-    """Return an error finding.
-
-    `next` is the command suggested to the user; by default it opens the file at the line.
-    """
+    """Return an error. `next` is the command suggested to the user; by default it opens the file at the line."""
     return VerifyFinding(rule, Severity.ERROR, place, str(subject), text, next or edit_command(place))
 
 

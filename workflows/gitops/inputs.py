@@ -4,8 +4,7 @@ The objects that such a source creates are unknown, but what goes into it can be
 HelmRelease, the objects that the spec names, and the files of the chart and its values. Callers search these inputs,
 for example for the name of a cluster.
 
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it. A *build* is the result
-of rendering one source of an applier, and is *partial* if some of that source could not be rendered.
+A build is *partial* if some of its source could not be rendered.
 """
 
 import os
@@ -36,10 +35,7 @@ ObjectInputs = tuple[Any, set[str], TextByPath]
 
 
 def may_have_unread_manifests(applier: Applier) -> bool:
-    """Return whether the applier may apply manifests that could not be read.
-
-    These come from charts, plugins, remote bases or other repositories.
-    """
+    """Return whether it may apply unread manifests: of charts, plugins, remote bases or other repositories."""
     return bool(applier.external_source_description) or any(finding.rule == "unread" for finding in applier.findings)
 
 

@@ -74,8 +74,7 @@ def may_be_same_namespace(namespace: str, other_namespace: str) -> bool:
     return namespace == other_namespace or ANY_NAMESPACE in (namespace, other_namespace)
 
 
-ObjectKey = tuple[str, str, str, str]
-"""An object's identity in the API server: (group, kind, namespace, name)."""
+ObjectKey = tuple[str, str, str, str]  # an object's identity in the API server: (group, kind, namespace, name)
 
 
 @dataclass(frozen=True)
@@ -83,7 +82,6 @@ class Object:
     """A Kubernetes object as it would be applied: read from a file and patched by its kustomizations."""
 
     root: YamlNode
-    """The top node of the object's YAML document."""
     former_names: tuple[tuple[str, str], ...] = ()
     """The object's earlier (namespace, name) pairs, before kustomizations changed them. The first is the original."""
 
@@ -113,7 +111,6 @@ class Object:
 
     @property
     def file_path(self) -> str:
-        """Return the path of the file that defines the object."""
         return self.root.place.path
 
     @cached_property
@@ -167,7 +164,6 @@ class Object:
 
     @cached_property
     def is_checked_kind(self) -> bool:
-        """Return whether this is one of the kinds that `verify` checks."""
         return (self.group, self.kind) in _CHECKED_GROUP_KINDS or self.is_machine_template
 
     @property

@@ -237,6 +237,19 @@ class _GateCoverage:
     exempt_pools: PoolNamesByCluster
 
 
+def _read_gate_coverage(after: Tree, before: Tree, clusters: set[ClusterKey]) -> _GateCoverage:
+    gaps_after = find_gaps_by_cluster(after, clusters)
+    gaps_before = find_gaps_by_cluster(before, clusters)
+    all_gaps = {cluster: gaps_after[cluster] + gaps_before[cluster] for cluster in gaps_after}
+    return _GateCoverage(
+        gaps_after=gaps_after,
+        gaps_before=gaps_before,
+        all_gaps=all_gaps,
+        gated_clusters=find_gated_clusters(after, before, all_gaps),
+        exempt_pools={cluster: read_list_parameter(after, cluster, "exempt") for cluster in clusters},
+    )
+
+
 def _build_notices(
     relevant_findings: list[VerifyFinding], changes: MachineChanges, coverage: _GateCoverage
 ) -> list[Insight]:
@@ -283,7 +296,16 @@ def _trace_changed_files(trees: GitRange, changes: MachineChanges, base_revision
     for loss in changes.host_losses:
         if loss.prune_outcome is not PruneOutcome.KEPT:
             finding = hosts.report_host_loss(loss, base_revision)
-            tracer.add_doubt(_host_doubt(finding), loss.hosts)
+            # The tree does not show which machines these hosts have.
+            doubt = Doubt(
+                subject_name=finding.subject,
+                location=finding.place,
+                message=finding.description,
+                changed_files=frozenset(),
+                is_always_reported=True,
+                finding=finding,
+            )
+            tracer.add_doubt(doubt, loss.hosts)
     return tracer
 
 
@@ -293,31 +315,6 @@ def _deleted_host_names(losses: Iterable[hosts.HostLoss]) -> tuple[str, ...]:
         if loss.prune_outcome is PruneOutcome.DELETED:
             names += map(str, loss.hosts)
     return tuple(dict.fromkeys(names))
-
-
-def _host_doubt(finding: VerifyFinding) -> Doubt:
-    """Return a doubt about lost hosts, because the tree does not show which machines they have."""
-    return Doubt(
-        subject_name=finding.subject,
-        location=finding.place,
-        message=finding.description,
-        changed_files=frozenset(),
-        is_always_reported=True,
-        finding=finding,
-    )
-
-
-def _read_gate_coverage(after: Tree, before: Tree, clusters: set[ClusterKey]) -> _GateCoverage:
-    gaps_after = find_gaps_by_cluster(after, clusters)
-    gaps_before = find_gaps_by_cluster(before, clusters)
-    all_gaps = {cluster: gaps_after[cluster] + gaps_before[cluster] for cluster in gaps_after}
-    return _GateCoverage(
-        gaps_after=gaps_after,
-        gaps_before=gaps_before,
-        all_gaps=all_gaps,
-        gated_clusters=find_gated_clusters(after, before, all_gaps),
-        exempt_pools={cluster: read_list_parameter(after, cluster, "exempt") for cluster in clusters},
-    )
 
 
 def _follow_up_notes(hidden_count: int, tracer: ChangeTracer, revision_range: str) -> Iterator[str]:

@@ -20,7 +20,6 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
 from operator import attrgetter
-from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding
 from workflows.gitops.appliers.argo_cds import ArgoCdInstances
@@ -41,16 +40,8 @@ APPLIER_KIND_PATTERN = re.compile(r"kind\W+(Application|ApplicationSet|Kustomiza
 """Matches text such as `kind: Application`, to detect Argo CD or Flux objects in templates that are not rendered."""
 
 AppliedObject = tuple[Applier, Object]
-"""A pair of an Applier (an Application, Kustomization or folder) and one Kubernetes object that it applies."""
 _ObjectIndex = dict[str, list[AppliedObject]]
 name_of: Callable[[Object], str] = attrgetter("name")
-
-
-class _IndexKey(NamedTuple):
-    """The arguments of `Tree._index_objects`, as a cache key."""
-
-    key: Callable[[Object], str]
-    only_deployed: bool
 
 
 @dataclass(frozen=True)
@@ -78,15 +69,11 @@ class ObjectChange:
 class Tree:
     """A repository at one commit or in the working directory, with all that it applies. Every rule reads one."""
 
-    folder: str
-    """The folder being verified."""
-    paths: list[str]
-    """The files that may contain manifests."""
-    documents: list[YamlNode]
-    """All YAML documents as written, including patches and Helm values."""
+    folder: str  # the folder being verified
+    paths: list[str]  # the files that may contain manifests
+    documents: list[YamlNode]  # all YAML documents as written, including patches and Helm values
     document_cache: DocumentCache
-    kustomize_folders: set[str]
-    """Folders with a kustomization."""
+    kustomize_folders: set[str]  # folders with a kustomization
     charts: Charts
     chart_template_paths: set[str]
     """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
@@ -99,19 +86,17 @@ class Tree:
 
     The repository's other objects are not checked, but references to them can still be resolved.
     """
-    is_checking_deployed: bool = True
-    """Whether `checked_appliers` are the deployed appliers, or all the others."""
-    is_trackable: Callable[[str], bool] = lambda path: True
-    """A function that returns whether a path can be committed, that is, whether git does not ignore it."""
+    is_checking_deployed: bool = True  # whether `checked_appliers` are the deployed appliers, or all the others
+    is_trackable: Callable[[str], bool] = lambda path: True  # false if git ignores the path
     stores_plaintext: Callable[[str], bool] = lambda path: True
-    """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
+    """Whether a file is, or may be, committed to git without git-level encryption."""
     skipped_check_findings: list[RuleFinding] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
     talosctl_cache: dict[object, object] = field(default_factory=dict, repr=False)
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
     comparison_cache: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
-    _indexes: dict[_IndexKey, _ObjectIndex] = field(default_factory=dict)
+    _indexes: dict[tuple[Callable[[Object], str], bool], _ObjectIndex] = field(default_factory=dict)
     """The cached results of `_index_objects`, by its arguments."""
 
     @cached_property
@@ -126,22 +111,17 @@ class Tree:
 
     @cached_property
     def applied_objects(self) -> list[AppliedObject]:
-        """Return every object as it would be applied, paired with its applier.
-
-        An object that has several appliers appears once for each.
-        """
+        """Return every object as it would be applied, once for each of its appliers."""
         return _list_applied_objects(self.appliers)
 
     @cached_property
     def checked_objects(self) -> list[AppliedObject]:
-        """Return the objects being checked, each paired with its applier."""
         return _list_applied_objects(self.checked_appliers)
 
     def resolve_reference(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[AppliedObject]:
         """Return the objects that a reference to `name` may point to. The filter `is_match` limits the candidates.
 
-        The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
-        deployed to the same cluster, then all others.
+        The closest matches win: first those of `applier`, then those deployed to the same cluster, then all others.
         """
         same_name = self.index_visible_objects(applier, name_of).get(name, [])
         candidates = [(other_applier, resource) for other_applier, resource in same_name if is_match(resource)]
@@ -160,7 +140,7 @@ class Tree:
         return self._index_objects(name_of, only_deployed=False).get(name, [])
 
     def _index_objects(self, key: Callable[[Object], str], only_deployed: bool) -> _ObjectIndex:
-        index_key = _IndexKey(key, only_deployed)
+        index_key = key, only_deployed
         if index_key not in self._indexes:
             visible = self.applied_objects
             if only_deployed:
@@ -180,12 +160,11 @@ class Tree:
 
     @cached_property
     def argo_cd_instances(self) -> ArgoCdInstances:
-        """Return the Argo CD instances that are configured in this repository."""
         return ArgoCdInstances(self.appliers, self.documents, self.raw_objects)
 
     @cached_property
     def used_files(self) -> set[str]:
-        """Return the files that are read to build any Application, Kustomization, HelmRelease or plain folder."""
+        """Return the files that any applier reads."""
         return set(chain.from_iterable(applier.file_paths for applier in self.appliers))
 
     @cached_property

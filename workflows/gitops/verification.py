@@ -8,9 +8,6 @@ The `verify` command imports only the names in `__all__`. `verify_folder` procee
    commit is missing, the report says so, and still has the other findings.
 4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
 
-A *tree* is the repository's content at one revision. An *applier* is an Argo CD Application, a Flux object or a plain
-folder that applies manifests to a cluster.
-
 Object and change rules run in two *passes*: first for the appliers that the repository deploys, and then for the
 undeployed rest, such as a folder of samples. Errors of the second pass become warnings. `Tree.checked_appliers` holds
 the appliers of the current pass.
@@ -56,10 +53,7 @@ class VerifyReport:
     findings: tuple[VerifyFinding, ...]
     file_count: int
     checked_object_count: int
-    """The number of objects that `verify` checked.
-
-    Objects that the repository contains but never deploys are not counted.
-    """
+    """The number of checked objects, without those that the repository never deploys."""
     comparison_error: str = ""
     """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
     fetch_command: str = ""
@@ -86,15 +80,10 @@ class VerifyReport:
 
 @dataclass(frozen=True, slots=True)
 class VerifyOptions:
-    """The options of `verify`."""
-
-    base_revision: str = "HEAD"
-    """The commit to compare with."""
+    base_revision: str = "HEAD"  # the commit to compare with
     exclude_patterns: tuple[str, ...] = ()
-    selected_paths: frozenset[str] = frozenset()
-    """The files to report on. If empty, all files are reported on."""
-    helm_path: str | None = None
-    """The path of helm, or None if charts are not to be rendered."""
+    selected_paths: frozenset[str] = frozenset()  # if empty, all files are reported on
+    helm_path: str | None = None  # None if charts are not to be rendered
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,5 @@
-"""Decide whether the gate can hold a pool. Every command that reports this uses gaps.py, which does no I/O.
+"""Decide whether the gate can hold a pool, without I/O.
 
-policy.py and deployments.py read the evidence from Kubernetes objects, which may come from a cluster or from git.
+Start with `gaps`, which every command that reports this uses. `policy` and `deployments` read its `evidence` from
+Kubernetes objects, which may come from a cluster or from git.
 """

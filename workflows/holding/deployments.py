@@ -15,9 +15,8 @@ from guards.kube.fields import describe_object, get_list, get_str, get_str_list
 from guards.kube.ports import Object
 
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
-Version = tuple[int, int, int]
-
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
+Version = tuple[int, int, int]
 IN_PLACE_FEATURE = "InPlaceUpdates"
 IN_PLACE_DRAIN_WARNING = (
     "An in-place update drains nothing, so PodDisruptionBudgets do not apply, and a database's primary stops without "
@@ -30,10 +29,8 @@ class ProviderController:
     """The controller of a control-plane provider."""
 
     name: str
-    version: Version | None
-    """The version in its image tag. None if the tag has none, as with `latest`."""
-    service_account: str
-    """The ServiceAccount that it authenticates as, in the form NAMESPACE/NAME. Empty if that is unknown."""
+    version: Version | None  # from the image tag; None if the tag has none, as with `latest`
+    service_account: str  # as which it authenticates, as NAMESPACE/NAME; empty if unknown
 
 
 def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
@@ -49,7 +46,6 @@ def find_provider_deployments(adapter: Adapter, deployments: list[Object], names
 
 
 def read_controller(deployment: Object, adapter: Adapter) -> ProviderController:
-    """Describe the control-plane provider's controller that runs in this Deployment."""
     # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
     has_namespace = bool(get_str(deployment, "metadata", "namespace"))
     is_account_known = has_namespace and not read_flag(deployment, "kubeconfig", image=adapter.image)
@@ -139,7 +135,6 @@ def read_service_account(deployment: Object) -> str:
 
 
 def read_image_version(deployment: Object, image: str) -> Version | None:
-    """Return the version of `image` that the Deployment runs, or None if that is unknown."""
     container = find_container(deployment, image) or {}
     return parse_image_version(get_str(container, "image"))
 

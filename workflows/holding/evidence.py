@@ -34,16 +34,13 @@ class GatedPool:
 class GateEvidence:
     """What is known about one Cluster's gate, from the cluster or from git. Unknown fields keep their defaults."""
 
-    inactive_reason: str = ""
-    """Why the policy is not in effect."""
+    inactive_reason: str = ""  # why the policy is not in effect
     configured_providers: tuple[str, ...] = ()
     """The `controlPlaneProvider` of the config file and of the WorkflowTemplate, in that order."""
-    exempt_pool_keys: tuple[str, ...] | None = None
-    """The keys of the pools that are configured as exempt. None if they are unknown."""
+    exempt_pool_keys: tuple[str, ...] | None = None  # as configured; None if they are unknown
     policy: GatePolicy | None = None
     controllers: tuple[ProviderController, ...] = ()
-    is_account_missing: bool = False
-    """Whether the ServiceAccount that the policy names is known not to exist."""
+    is_account_missing: bool = False  # the ServiceAccount that the policy names is known not to exist
     annotation_keys_by_machine: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The keys of the annotations of each control-plane Machine that is not being deleted."""
 
@@ -54,14 +51,11 @@ class GateGap:
 
     pool: GatedPool
     cause: str
-    fix_message: str = ""
-    """Empty if the pool is meant to go without permits."""
-    upgrade_message: str = ""
-    """If the provider is too old: to which release to upgrade it, and how."""
+    fix_message: str = ""  # empty if the pool is meant to go without permits
+    upgrade_message: str = ""  # if the provider is too old: to which release to upgrade it, and how
 
     @property
     def contradicts_config(self) -> bool:
-        """Whether the gap contradicts the configuration."""
         return bool(self.fix_message)
 
     def __str__(self) -> str:

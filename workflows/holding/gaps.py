@@ -39,9 +39,8 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
         return GateGap(pool, "it is exempt")
 
     if evidence.inactive_reason:
-        return GateGap(
-            pool, evidence.inactive_reason, fix_message="restore the gate, or set enforce: false for this cluster"
-        )
+        fix = "restore the gate, or set enforce: false for this cluster"
+        return GateGap(pool, evidence.inactive_reason, fix)
     if policy and not policy.selects_cluster:
         return GateGap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
     if policy and key in policy.exempt_pool_keys:

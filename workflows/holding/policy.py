@@ -31,12 +31,9 @@ class GatePolicy:
     """The settings of an admission policy that concern one cluster."""
 
     selects_cluster: bool = True
-    gated_service_account: str = ""
-    """The ServiceAccount whose DELETE of a Machine is held, as NAMESPACE/NAME. Empty if no DELETE is held."""
-    hook_annotation: str = ""
-    """The annotation that such a Machine must have."""
-    exempt_pool_keys: tuple[str, ...] = ()
-    """The keys of the exempt pools, such as `control-plane` or `workers/NAME`."""
+    gated_service_account: str = ""  # NAMESPACE/NAME whose DELETE of a Machine is held; empty if none is
+    hook_annotation: str = ""  # the annotation that such a Machine must have
+    exempt_pool_keys: tuple[str, ...] = ()  # such as `control-plane` or `workers/NAME`
 
 
 def read_policy(policy: Object, cluster: str) -> GatePolicy:

@@ -29,8 +29,7 @@ NO_EVENTS_CONSEQUENCE = (
 class _Instance(NamedTuple):
     """The settings of a workflow controller that decide which Workflows it runs."""
 
-    watched_namespace: str = ""
-    """Empty if it watches all namespaces."""
+    watched_namespace: str = ""  # empty if it watches all namespaces
     instance_id: str = ""
     controller_namespace: str = ""
 

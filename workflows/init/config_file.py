@@ -3,7 +3,7 @@
 Each Cluster's storage is detected as far as its workload cluster can be reached.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -19,7 +19,6 @@ from workflows.connect.workload import WorkloadCluster
 from workflows.doctor import collect, prerequisites
 from workflows.doctor.checks import sync_period
 from workflows.init import argo, found, management, text
-from workflows.init import management as register
 from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import Image, schema
@@ -49,10 +48,8 @@ class CreatedConfig:
 
     argo: Runs
     clusters: list[Cluster]
-    has_bundle: bool = False
-    """Whether the export will include overlay/install, which one `kubectl apply -k` installs."""
-    upgrade_steps: str = ""
-    """The numbered steps that upgrade the controllers which are too old. Empty if none is."""
+    has_bundle: bool = False  # whether the export will include overlay/install, for one `kubectl apply -k`
+    upgrade_steps: str = ""  # numbered, for the controllers that are too old
 
 
 def create_offline(draft: ConfigDraft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
@@ -71,14 +68,14 @@ def create_from_cluster(
     clusters = choose_clusters(client, controllers, cluster_name)
     argo_settings = argo.detect_settings(client, controllers, runs_namespace)
     # kubectl can apply the bundle in one go only if the RolloutPermit CRD exists by then.
-    bundle = install_crd or register.is_crd_established(client)
+    bundle = install_crd or management.is_crd_established(client)
     gated_providers = [cluster.provider for cluster in clusters if cluster.is_enforced]
     period = sync_period.detect_sync_period(controllers, gated_providers)
 
     content = text.site(
         argo_settings, clusters, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets
     )
-    crd_installer = partial(register.install_permit_crd, client) if install_crd else None
+    crd_installer = partial(management.install_permit_crd, client) if install_crd else None
     write_config(draft.path, content, then=crd_installer)
     return CreatedConfig(argo_settings, clusters, has_bundle=bundle, upgrade_steps=_upgrade_steps(client, draft.path))
 
@@ -116,7 +113,22 @@ def choose_clusters(
     if not clusters:
         subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
         raise CommandError(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
-    return _add_detected_storage(client, clusters, access)
+    with ThreadPoolExecutor(MAX_THREADS) as threads:
+        return list(threads.map(partial(_detect_storage, client, access), clusters))
+
+
+def _detect_storage(management_client: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
+    """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
+    if not cluster.is_enforced:
+        return cluster
+    try:
+        with WorkloadCluster(management_client, cluster.namespace, cluster.name).open_client(*access) as client:
+            detected = detect(client)
+    except (KubeError, CommandError):
+        return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
+    return replace(
+        cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))
+    )
 
 
 def write_config(path: Path, content: str, then: Callable[[], None] | None = None) -> None:
@@ -146,23 +158,3 @@ def _write_schema(folder: Path) -> None:
     """Write the schema that the config file's first line names, unless that file exists."""
     with suppress(FileExistsError), (folder / SCHEMA_FILE).open("x", encoding="utf-8") as file:
         file.write(schema())
-
-
-def _add_detected_storage(management: Client, clusters: Sequence[Cluster], access: WorkloadAccess) -> list[Cluster]:
-    """Return the Clusters with their storage systems, and with notes about them."""
-    with ThreadPoolExecutor(MAX_THREADS) as threads:
-        return list(threads.map(partial(_detect_storage, management, access), clusters))
-
-
-def _detect_storage(management: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
-    """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
-    if not cluster.is_enforced:
-        return cluster
-    try:
-        with WorkloadCluster(management, cluster.namespace, cluster.name).open_client(*access) as client:
-            detected = detect(client)
-    except (KubeError, CommandError):
-        return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
-    return replace(
-        cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))
-    )

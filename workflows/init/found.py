@@ -1,35 +1,51 @@
 """Discover the Clusters of a management cluster, and describe each as a new config file will list it.
 
-A `live_cluster` is an object from the API server, and the class `Cluster` is its entry in the file.
-A Cluster that cannot be supported still gets an entry, with no machine kinds and with a note that gives the reason.
+A `live_cluster` is an object from the API server, and the class `Cluster` is its entry in the file. Its notes say
+whether it can be gated, and which edits its rollout strategies need. A Cluster that cannot be supported still gets an
+entry, with no machine kinds and with a note that gives the reason.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from textwrap import indent
+from typing import NamedTuple
 
+from guards.core.rollout.rules.strategy import check_pool_strategy
+from guards.judge.successor import BLANK_POOL
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.registry import request_first_served
-from guards.kube.capi.templates import parse_reference
+from guards.kube.capi.rows import deployment_strategy_path, parse_strategy
+from guards.kube.capi.templates import CLONED_FROM_NAME, parse_reference
 from guards.kube.errors import Malformed, NotServed
-from guards.kube.fields import get_label, get_str
+from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_replicas, get_str
 from guards.kube.ports import Object
+from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import StorageEntry
 from guards.shared.values import Reference
+from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.doctor.kinds import ALL_NAMESPACES
-from workflows.holding.deployments import find_provider_deployments
-from workflows.init import advice, management, talosctl
-from workflows.init.advice import suggest_strategy_edits
+from workflows.doctor.rows import Severity
+from workflows.holding.deployments import find_provider_deployments, read_controller, read_service_account
+from workflows.holding.evidence import GatedPool, GateEvidence, collect_annotation_keys
+from workflows.holding.gaps import find_gap
+from workflows.init import management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.installation import EventBus
 from workflows.terminal.notes import ClusterNote
+from workflows.yamls import plain as yamls
 
 WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
+
+_MIN_CONTROL_PLANE_REPLICAS = 3  # with fewer members, etcd has no quorum while one of them is down
+
+TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"
+TOPOLOGY_POOL_LABEL = "topology.cluster.x-k8s.io/deployment-name"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,27 +54,13 @@ class Cluster:
 
     namespace: str
     name: str
-    machine_kinds: tuple[Kind, ...]
-    """The Cluster's infrastructure machine kinds, starting with the kind that the control plane uses.
-
-    Empty for an unsupported Cluster.
-    """
+    machine_kinds: tuple[Kind, ...]  # of infrastructure, the control plane's first; empty for an unsupported Cluster
     is_enforced: bool = True
-    notes: tuple[str, ...] = ()
-    """Notes on why the Cluster is unsupported or cannot be gated, and on the edits that its manifests need."""
+    notes: tuple[str, ...] = ()  # why it is unsupported or cannot be gated, and which edits its manifests need
     provider: str = registry.DEFAULT_PROVIDER
-    service_account: str | None = None
-    """The ServiceAccount that the control-plane provider runs as, for `controlPlaneServiceAccount`.
-
-    None if it is the provider's default, or if the admission gate does not need it.
-    """
-    talos_release: talosctl.Release = talosctl.TESTED_RELEASE
-    """The newest Talos version of this Cluster, used to choose the talosctl image tag.
-
-    Ignored if it does not use Talos.
-    """
-    storage_entries: tuple[StorageEntry, ...] = ()
-    """The storage systems that were detected in the workload cluster."""
+    service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
+    talos_release: talosctl.Release = talosctl.TESTED_RELEASE  # its newest, which decides the tag of talosctl
+    storage_entries: tuple[StorageEntry, ...] = ()  # detected in the workload cluster
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -70,8 +72,7 @@ class Runs:
 
     namespace: str
     instance_id: str | None = None
-    event_bus: EventBus | None = field(default_factory=EventBus)
-    """None if there is none that the trigger can use."""
+    event_bus: EventBus | None = field(default_factory=EventBus)  # None if the trigger can use none
     notes: tuple[str, ...] = ()
 
 
@@ -120,7 +121,7 @@ class _ClusterReader:
         worker_pools = self._list_members(MACHINE_DEPLOYMENT, namespace, name)
         machines = self._list_members(MACHINE, namespace, name)
         adapter, control_plane = self._find_control_plane(live_cluster)
-        if reason := advice.explain_omission(live_cluster, adapter, control_plane, worker_pools):
+        if reason := _explain_omission(live_cluster, adapter, control_plane, worker_pools):
             return _unsupported_cluster(namespace, name, reason)
 
         exempt = self._exemptions.get((namespace, name), Exempt())
@@ -131,9 +132,7 @@ class _ClusterReader:
         # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
         provider_deployments = find_provider_deployments(adapter, self._controllers, namespace)
-        enforce, notes = advice.decide_enforce_mode(
-            adapter, control_plane, machines, provider_deployments, self._can_gate
-        )
+        enforce, notes = _decide_enforce_mode(adapter, control_plane, machines, provider_deployments, self._can_gate)
         if not exempt.control_plane:
             notes += suggest_strategy_edits(live_cluster, control_plane, adapter, enforce=enforce)
         notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=enforce)
@@ -146,7 +145,7 @@ class _ClusterReader:
             is_enforced=enforce,
             notes=tuple(notes),
             provider=adapter.provider,
-            service_account=advice.custom_service_account(adapter, provider_deployments),
+            service_account=_custom_service_account(adapter, provider_deployments),
             talos_release=talosctl.find_newest_release(adapter, control_plane, machines),
             machine_kinds=self._machine_kinds(templates),
         )
@@ -155,7 +154,7 @@ class _ClusterReader:
         self, live_cluster: Object, worker_pools: list[Object], templates: list[Reference], exempt: Exempt
     ) -> Cluster:
         namespace, name = _namespace_and_name(live_cluster)
-        notes = list(advice.workers_only_notes(live_cluster, enforce=self._can_gate))
+        notes = list(_workers_only_notes(live_cluster, enforce=self._can_gate))
         notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=self._can_gate)
         kinds = self._machine_kinds(templates)
         return Cluster(
@@ -212,3 +211,165 @@ def _worker_strategy_notes(
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:
     return get_str(resource, "metadata", "namespace"), get_str(resource, "metadata", "name")
+
+
+# Whether a Cluster is supported, and can be gated
+
+
+def _explain_omission(
+    cluster: Object, adapter: Adapter | None, control_plane: Object, workers: list[Object]
+) -> str | None:
+    """Return why a Cluster must be left out of the config file, or None."""
+    if get_str(cluster, "metadata", "deletionTimestamp"):
+        return "it is being deleted"
+    if adapter is None:
+        if workers:  # runs can still supervise these
+            return None
+        return f"{_why_unsupported(cluster)}, and it has no MachineDeployment"
+    if not control_plane:
+        return f"its {adapter.kind} does not exist"
+    if adapter.labelled and get_label(control_plane, CLUSTER_LABEL) != get_str(cluster, "metadata", "name"):
+        return f"no {adapter.kind} carries its cluster-name label"
+    return None
+
+
+def _why_unsupported(cluster: Object) -> str:
+    kind = get_str(cluster, "spec", "controlPlaneRef", "kind")
+    return registry.unsupported_kind_message(kind) if kind else "it has no control plane"
+
+
+def _workers_only_notes(cluster: Object, *, enforce: bool) -> tuple[str, str]:
+    """Return the notes for a Cluster whose control plane is unsupported: what that means, and how to start runs."""
+    cluster_name = f"{get_str(cluster, 'metadata', 'namespace')}/{get_str(cluster, 'metadata', 'name')}"
+    submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
+    mode = "enforce" if enforce else "watch"
+    return f"workers only, in {mode} mode: {_why_unsupported(cluster)}", f"start its runs with: {submit}"
+
+
+def _decide_enforce_mode(
+    adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
+) -> tuple[bool, list[str]]:
+    """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified.
+
+    `controllers` are the provider's Deployments. `has_policies` is whether the management cluster supports
+    ValidatingAdmissionPolicies.
+    """
+    name = get_str(control_plane, "metadata", "name")
+    pool = GatedPool(adapter.kind.name, name, Scope.CONTROL_PLANE, providers=(adapter.provider,))
+    provider_controllers = tuple(read_controller(deployment, adapter) for deployment in controllers)
+    evidence = GateEvidence(
+        controllers=provider_controllers, annotation_keys_by_machine=collect_annotation_keys(machines)
+    )
+    gap = find_gap(pool, evidence)
+
+    obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
+    if not has_policies:
+        obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
+    replicas = get_replicas(control_plane, *adapter.replicas_path)
+    if replicas < _MIN_CONTROL_PLANE_REPLICAS:
+        obstacles.append(
+            f"runs refuse a control plane with fewer than {_MIN_CONTROL_PLANE_REPLICAS} replicas, and it has {replicas}"
+        )
+    if obstacles:
+        return False, [f"watch mode only: {reason}" for reason in obstacles]
+
+    notes = [
+        f"enforce mode, but {row.message}"
+        for row in report_controllers(adapter, provider_controllers)
+        if row.severity is Severity.UNKNOWN
+    ]
+    if isinstance(adapter.gate, DeleteGate) and not controllers:
+        notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
+    return True, notes
+
+
+def _custom_service_account(adapter: Adapter, controllers: list[Object]) -> str | None:
+    """Return the value of `controlPlaneServiceAccount`; None if the default applies."""
+    if not isinstance(adapter.gate, DeleteGate) or not controllers:
+        return None
+    account = read_service_account(controllers[0])
+    return None if account == adapter.gate.service_account else account
+
+
+# The edits that a rollout strategy needs
+
+
+class _PoolProfile(NamedTuple):
+    """What the advice on a strategy needs to know about a control plane or a MachineDeployment."""
+
+    scope: Role
+    replicas: int
+    strategy_path: tuple[str, ...]
+    suggested_limits: dict[str, int]
+    exemption: str  # the YAML under `exempt` that leaves this pool ungated
+
+
+def suggest_strategy_edits(
+    cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False
+) -> Iterator[str]:
+    """Yield instructions, with the YAML to apply, for fixing a pool whose rollout strategy a run would reject.
+
+    Pass `adapter` if the pool is a control plane. In enforce mode, runs skip an OnDelete worker pool.
+    """
+    version = get_str(pool, "apiVersion").rpartition("/")[2]
+    profile = _control_plane_profile(pool, adapter) if adapter else _worker_profile(pool, version)
+    strategy = parse_strategy(pool, *profile.strategy_path)
+    minimal_pool = replace(BLANK_POOL, scope=profile.scope, replicas=profile.replicas, strategy=strategy)
+    rules = ", ".join(finding.rule for finding in check_pool_strategy(minimal_pool))
+    if not rules:
+        return
+
+    pool_edit = _nest(profile.strategy_path, {"type": "RollingUpdate", "rollingUpdate": profile.suggested_limits})
+    location, edit = _locate_edit(cluster, pool, adapter, pool_edit)
+    snippet = indent(yamls.dump(edit), "  ").rstrip()
+    is_skipped = enforce and profile.scope is Scope.WORKERS and strategy.type == "OnDelete"
+    verb = "skip" if is_skipped else "refuse"
+    yield f"runs {verb} {describe_object(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
+
+    setting = f"exempt: {{{profile.exemption}}}"
+    yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: {setting}"
+
+
+def _control_plane_profile(pool: Object, adapter: Adapter) -> _PoolProfile:
+    return _PoolProfile(
+        scope=Scope.CONTROL_PLANE,
+        replicas=get_replicas(pool, *adapter.replicas_path),
+        strategy_path=adapter.strategy_path,
+        suggested_limits={"maxSurge": 0},
+        exemption="controlPlane: true",
+    )
+
+
+def _worker_profile(pool: Object, version: str) -> _PoolProfile:
+    name = get_str(pool, "metadata", "name")
+    return _PoolProfile(
+        scope=Scope.WORKERS,
+        replicas=get_replicas(pool, "spec", "replicas"),
+        strategy_path=deployment_strategy_path(version),
+        suggested_limits={"maxSurge": 0, "maxUnavailable": 1},
+        exemption=f"machineDeployments: [{name}]",
+    )
+
+
+def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: Object) -> tuple[str, Object]:
+    """Return where the user must make an edit of the pool, and what it looks like there.
+
+    The place is a phrase that completes "until ... has", such as "its manifest".
+    """
+    if not get_dict(cluster, "spec", "topology") or get_label(pool, TOPOLOGY_OWNED_LABEL) is None:
+        return "its manifest", edit
+
+    # The topology controller would revert an edit of the pool itself.
+    if adapter:
+        template_name = get_annotation(pool, CLONED_FROM_NAME) or ""
+        template = f"{adapter.template} {template_name}".strip()
+        return f"its ClusterClass refers to a copy of {template} that", _nest(("spec", "template"), edit)
+    entry = {"name": get_label(pool, TOPOLOGY_POOL_LABEL), **edit["spec"]}
+    return "its entry in the Cluster", _nest(("spec", "topology", "workers"), {"machineDeployments": [entry]})
+
+
+def _nest(path: tuple[str, ...], value: Object) -> Object:
+    """Return `{"a": {"b": value}}` for the path `("a", "b")`."""
+    for key in reversed(path):
+        value = {key: value}
+    return value

@@ -21,7 +21,6 @@ LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 """The annotation without which `kubectl apply` warns about an object that it did not create."""
 MAX_POLLS = 120
 POLL_SECONDS = 0.5
-"""The seconds between two polls of the new CRD."""
 
 
 def list_deployments(client: Client) -> list[Object]:

@@ -17,8 +17,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
 from workflows.connect.accounts import describe_grant, required_accounts
-from workflows.connect.connection import Connector, ConnectPreview
-from workflows.connect.request import ConnectRequest, require_url
+from workflows.connect.connection import Connector, ConnectPreview, ConnectRequest, require_url
 from workflows.connect.workload import WorkloadCluster
 from workflows.doctor.facts import DoctorFacts
 from workflows.install.steps import InstallStep

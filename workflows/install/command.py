@@ -84,7 +84,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
 
     Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
     """
-    from workflows.connect.request import resolve_workload_access
+    from workflows.connect.connection import resolve_workload_access
     from workflows.init.image import parse_image_reference, validate_pull_secrets
     from workflows.install import access, config, setup, steps
 
@@ -186,7 +186,7 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
 
     Refuses while a run is active, or the gate holds a change. Shows the deletions first, and asks. Your files stay.
     """
-    from workflows.connect.request import resolve_workload_access
+    from workflows.connect.connection import resolve_workload_access
     from workflows.exporter.overlay import BUNDLE_FOLDER, OVERLAY_ROOT
     from workflows.init.text import SCHEMA_FILE
     from workflows.install import access, objects, removal, steps

@@ -44,11 +44,9 @@ class InstallFlags:
     image: Image | None
     cluster_name: str | None
     namespace: str | None
-    applies_manifests: bool
-    """Whether `install` applies the manifests itself. False with --no-apply."""
+    applies_manifests: bool  # False with --no-apply
     shortens_sync_period: bool
     workload_access: WorkloadAccess = (None, None)
-    """The kubeconfig and the context with which to read the workload cluster."""
     pull_secrets: tuple[str, ...] = ()
 
 
@@ -57,8 +55,7 @@ class PreparedConfig:
     """The config to install, with the notes that the operator sees before agreeing."""
 
     site: Site
-    steps: tuple[InstallStep, ...]
-    """The step that writes the file, if it is new."""
+    steps: tuple[InstallStep, ...]  # the step that writes the file, if it is new
     notes: tuple[Note, ...]
 
 

@@ -29,8 +29,7 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target, build_target
 
 PART_OF_SELECTOR = ",".join(f"{key}={value}" for key, value in PART_OF_LABELS.items())
-ClusterKey = tuple[str, str]
-"""The namespace and name of a Cluster."""
+ClusterKey = tuple[str, str]  # the namespace and name of a Cluster
 
 
 def list_admission_objects(client: Client, site: Site, kind: Kind) -> list[ObjectReference]:
@@ -99,6 +98,24 @@ def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> 
         raise CommandError(Exit.REFUSED, f"{lines}\nNext: {advice}")
 
 
+def describe_pending_changes(snapshot: Snapshot) -> list[str]:
+    """Return why machines might be removed once the gate is gone. Empty only if the cluster is known to be at rest."""
+    scopes = sorted({pool.scope for pool in snapshot.pools})
+    reasons = describe_unfinished(snapshot, scopes)
+    if not snapshot.pools:
+        reasons.append("no pool was found")
+
+    paused_objects = ["the Cluster"] if snapshot.cluster.paused else []
+    for pool in snapshot.pools:
+        paused_objects += pool.paused_object_names
+        if pool.deleting:
+            reasons.append(f"{pool} is being deleted")
+
+    # A paused controller does not report that its machines are outdated.
+    reasons += [f"{name} is paused, which can hide a change" for name in paused_objects]
+    return reasons
+
+
 def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
     """Raise `CommandError` if the config file could release a held machine.
 
@@ -145,21 +162,3 @@ def cluster_target(site: Site, cluster: Cluster) -> Target:
     """Return the target that selects all pools of the cluster."""
     arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, "scope": "all"}
     return build_target(site, namespace=None, arguments=arguments)
-
-
-def describe_pending_changes(snapshot: Snapshot) -> list[str]:
-    """Return why machines might be removed once the gate is gone. Empty only if the cluster is known to be at rest."""
-    scopes = sorted({pool.scope for pool in snapshot.pools})
-    reasons = describe_unfinished(snapshot, scopes)
-    if not snapshot.pools:
-        reasons.append("no pool was found")
-
-    paused_objects = ["the Cluster"] if snapshot.cluster.paused else []
-    for pool in snapshot.pools:
-        paused_objects += pool.paused_object_names
-        if pool.deleting:
-            reasons.append(f"{pool} is being deleted")
-
-    # A paused controller does not report that its machines are outdated.
-    reasons += [f"{name} is paused, which can hide a change" for name in paused_objects]
-    return reasons

@@ -27,8 +27,7 @@ from workflows.terminal.console import print_message
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
-KUBECTL_TIMEOUT_SECONDS = 300
-"""The seconds after which kubectl counts as hung."""
+KUBECTL_TIMEOUT_SECONDS = 300  # after which kubectl counts as hung
 
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:

@@ -46,8 +46,7 @@ OLD_KUBERNETES_MESSAGE = (
     "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
     "Next: upgrade it, or turn off `enforce` in the config file"
 )
-STARTUP_TIMEOUT = timedelta(minutes=2)
-"""For how long to repeat the checks of an installation that is still starting."""
+STARTUP_TIMEOUT = timedelta(minutes=2)  # for repeating the checks of an installation that is still starting
 POLL_INTERVAL_SECONDS = 3
 
 
@@ -58,8 +57,7 @@ class InstallPlan:
     site: Site
     steps: list[InstallStep]
     notes: list[Note]
-    unconnected_clusters: list[Cluster]
-    """The clusters that --no-connect leaves without the access that their runs need."""
+    unconnected_clusters: list[Cluster]  # those that --no-connect leaves without the access that their runs need
 
 
 def plan_install(

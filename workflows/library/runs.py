@@ -24,7 +24,7 @@ from guards.parameters import format_parameters
 from guards.runner.follower import UnfinishedResult
 from guards.shared.messages.cli_hints import reword_for_python_api
 from guards.shared.messages.text import short_repr
-from workflows.connect.request import ConnectRequest, resolve_workload_access
+from workflows.connect.connection import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission import workflow
@@ -183,7 +183,8 @@ def wait(  # noqa: PLR0913 - the connection arguments of `submit`
                 outcome = workflow.wait(backend, run.manifest, time_limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
-            _validate_workflow_name(namespace, run)
+            # Only validate the name. The parser also requires a cluster, so pass a placeholder.
+            parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
                 manifest = backend.get(WORKFLOW, namespace, run)
@@ -197,11 +198,6 @@ def wait(  # noqa: PLR0913 - the connection arguments of `submit`
         pause_commands=outcome.commands,
         findings=to_public_findings(outcome),
     )
-
-
-def _validate_workflow_name(namespace: str, name: str) -> None:
-    # The parser also requires a cluster, so pass a placeholder.
-    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": name}, _HINTS)
 
 
 def connect_cluster(  # noqa: PLR0913 - the flags of the command

@@ -21,8 +21,6 @@ MAX_PARALLEL_CHECKS = 16
 
 @dataclass(frozen=True, slots=True)
 class CheckEvaluation:
-    """The outcome of one evaluation of a cluster's health check."""
-
     namespace: str
     cluster_name: str
     check: Check

@@ -28,8 +28,7 @@ from workflows.holding.policy import POLICY, read_policy
 from workflows.live.gate import exempt_deployment_names, is_gate_active
 
 MACHINE_POOL = "MachinePool"
-_NO_NAMESPACE = ""
-"""The namespace argument for a cluster-scoped object, or to list all namespaces."""
+_NO_NAMESPACE = ""  # for a cluster-scoped object, or to list all namespaces
 _ANY_LABELS = ""
 EVIDENCE_TTL = timedelta(minutes=5)
 """How long `watch` reuses the evidence. While a gap contradicts the config, it is read at every poll."""
@@ -41,10 +40,8 @@ class GapReader:
 
     cluster: ManagementCluster
     parameters: Parameters
-    has_installed_parameters: bool
-    """Whether the parameters are those of the WorkflowTemplate, and not local ones or defaults."""
+    has_installed_parameters: bool  # they are the WorkflowTemplate's, and not local ones or defaults
     unreadable_sources: tuple[str, ...] = ()
-    """The evidence that could not be read."""
     _evidence: GateEvidence | None = None
     _machine_pool_names: tuple[str, ...] = ()
     _read_at: datetime | None = None
@@ -92,7 +89,10 @@ class GapReader:
         self.unreadable_sources = ()
 
         evidence = self._read_policy_evidence(namespace, name)
-        self._refresh_machine_pools(namespace, cluster_selector)
+        with self._tolerate_read_errors("MachinePools"):
+            kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
+            pools = self.cluster.list(kind, namespace, cluster_selector, lambda pool: get_str(pool, "metadata", "name"))
+            self._machine_pool_names = tuple(pools)
         provider = self._choose_provider(snapshot, evidence)
         return self._with_provider_evidence(evidence, provider, namespace, cluster_selector)
 
@@ -115,12 +115,6 @@ class GapReader:
             return configured
         detected = [pool.provider for pool in snapshot.pools if pool.provider]
         return detected[0] if detected else configured
-
-    def _refresh_machine_pools(self, namespace: str, cluster_selector: str) -> None:
-        with self._tolerate_read_errors("MachinePools"):
-            kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
-            pools = self.cluster.list(kind, namespace, cluster_selector, lambda pool: get_str(pool, "metadata", "name"))
-            self._machine_pool_names = tuple(pools)
 
     def _with_provider_evidence(
         self, evidence: GateEvidence, provider: str, namespace: str, cluster_selector: str

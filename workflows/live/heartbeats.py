@@ -27,15 +27,11 @@ class HeartbeatReader:
 
     cluster: ManagementCluster
     run_namespace: str
-    """The namespace of the runs."""
     _read_at: datetime | None = None
     _latest: Heartbeats | None = None
 
     def read(self, snapshot: Snapshot) -> Heartbeats | None:
-        """Return the heartbeats at the time of the snapshot.
-
-        Return None if the cluster is not connected, or if the Secret with the kubeconfigs cannot be read.
-        """
+        """Return None if the cluster is not connected, or if the Secret with the kubeconfigs cannot be read."""
         if self._read_at is None or snapshot.taken_at - self._read_at > MAX_READ_GAP:
             self._latest = self._fetch(snapshot)
             self._read_at = snapshot.taken_at

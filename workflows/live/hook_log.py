@@ -41,10 +41,8 @@ class HookLog(Document):
 
 class _StepPod(NamedTuple):
     name: str
-    node_id: str
-    """The ID of the pod's node in the Argo Workflow, not a Kubernetes Node."""
-    container: str | None
-    """The container that has failed or timed out. None if none has started."""
+    node_id: str  # of the pod's node in the Argo Workflow, not of a Kubernetes Node
+    container: str | None  # the one that has failed or timed out; None if none has started
 
 
 def read_hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | None:

@@ -110,9 +110,7 @@ class Insight(BaseModel):
         for remedy in remedies:
             commands += remedy.commands
 
-        completed_fields = {**fields, "remedies": remedies}
-        completed_fields.setdefault("commands", tuple(commands))
-        return completed_fields
+        return {"commands": tuple(commands), **fields, "remedies": remedies}
 
 
 _REMEDIES = TypeAdapter(tuple[Remedy, ...])

@@ -15,14 +15,13 @@ One poll has three stages:
    and otherwise from the current snapshot. Later polls continue from the CLI's own previous state.
 """
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property
 
 from guards.core.checkpoint import restore_run_state, with_history
 from guards.core.lease_state import LeaseState, is_run_under_way
-from guards.core.model import Pool, Snapshot
+from guards.core.model import Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
 from guards.core.requests.stops import stop_binding
@@ -49,8 +48,7 @@ from workflows.live.mode import FIXED_PARAMETERS, DetectedMode
 from workflows.live.run import Run, parse_run, run_label_selector, select_current_run
 from workflows.live.situation import LeaseHolder, Situation
 
-POLICY_TEST_TTL = timedelta(seconds=30)
-"""How long `watch` trusts a dry run that has shown the admission policy to be active."""
+POLICY_TEST_TTL = timedelta(seconds=30)  # how long `watch` trusts a dry run that has shown the policy to be active
 
 
 @dataclass
@@ -61,26 +59,15 @@ class SituationReader:
     """
 
     cluster: ManagementCluster
-    poller: Poller
-    """The poller that reads the Cluster API objects of the selected Cluster.
-
-    It uses the same unavailability budgets and timeouts as the Cluster's next run.
-    """
+    poller: Poller  # reads the Cluster API objects, with the budgets and timeouts of the Cluster's next run
     run_namespace: str
-    """The namespace of the Workflows."""
-    run_name: str = ""
-    """The name of the Workflow to report on. If empty, the Cluster's latest run is used."""
+    run_name: str = ""  # the Workflow to report on; if empty, the Cluster's latest run
     rate_limiters: tuple[RateLimiter, ...] = ()
-    """The rate limiters that apply to this reader's requests."""
     mode: DetectedMode = field(default_factory=DetectedMode)
-    _policy_verified_at: datetime | None = None
-    """When a dry run last showed the admission policy to be active. None if the latest one did not."""
-    _run_state: RunState | None = None
-    """The run state after the previous poll. None before the first."""
-    _request_record: RequestRecord = field(default_factory=RequestRecord)
-    """Who last asked for a rollout and how it ended, as of the latest call of `read_lease`."""
-    _read_errors: dict[str, str] = field(default_factory=dict)
-    """Why the Lease or the Workflows could not be read, by the name of their kind."""
+    _policy_verified_at: datetime | None = None  # None unless the latest dry run has shown the policy to be active
+    _run_state: RunState | None = None  # after the previous poll
+    _request_record: RequestRecord = field(default_factory=RequestRecord)  # as of the latest call of `read_lease`
+    _read_errors: dict[str, str] = field(default_factory=dict)  # of the Lease and the Workflows, by kind
 
     @property
     def parameters(self) -> Parameters:
@@ -130,7 +117,6 @@ class SituationReader:
         parameters = self._effective_parameters(run)
         renewed_at = holder.renewed_at if holder else None
         run_state = self._run_state or _initial_run_state(snapshot, lease_state, renewed_at, run)
-        # To pin is to record a pool's spec or template, against which the rules detect later changes.
         run_state = _with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = _with_pinned_templates(run_state, snapshot, lease_state, run)
         run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
@@ -207,10 +193,7 @@ class SituationReader:
         return snapshot, test_result
 
     def watch_workflows(self) -> None:
-        """Start watching the Cluster's Workflows, so that a change to a run triggers a poll.
-
-        Also switch to the API rate limits for interactive commands.
-        """
+        """Have a change to a run trigger a poll, and switch to the API rate limits for interactive commands."""
         for limiter in self.rate_limiters:
             limiter.set_rate(*INTERACTIVE_RATE)
         if WORKFLOW.name not in self._read_errors:
@@ -248,7 +231,7 @@ class SituationReader:
         return lease_state, holder
 
 
-def _has_ended(holder: LeaseHolder, runs: Sequence[Run]) -> bool:
+def _has_ended(holder: LeaseHolder, runs: list[Run]) -> bool:
     return any(holder.matches_run(run) for run in runs if not run.is_active)
 
 
@@ -269,10 +252,7 @@ def _stored_state_of(run: Run | None, lease_state: LeaseState) -> RunState | Non
 def _initial_run_state(
     snapshot: Snapshot, lease_state: LeaseState, renewed_at: datetime | None, run: Run | None
 ) -> RunState:
-    """Return the run state that the active run stored in the Lease.
-
-    If there is none, return a new state that starts at this poll.
-    """
+    """Return the run state that the active run stored in the Lease, or else a new one that starts at this poll."""
     stored = _stored_state_of(run, lease_state)
     if stored is None or renewed_at is None:
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
@@ -305,23 +285,16 @@ def _with_pinned_pools(
 
     pins = dict(run_state.pinned_pools)
     for pool in snapshot.pools:
-        if _are_all_replicas_ready(pool, snapshot):
+        if sum(map(is_ready, snapshot.machines_in_pool(pool))) == pool.replicas:
             # An idle pool counts as having had no machine to replace so far.
             pins[pool.uid] = replace(create_pinned_pool(pool), is_idle=True)
     return replace(run_state, pinned_pools=pins)
 
 
-def _are_all_replicas_ready(pool: Pool, snapshot: Snapshot) -> bool:
-    return sum(map(is_ready, snapshot.machines_in_pool(pool))) == pool.replicas
-
-
 def _with_pinned_templates(
     run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None
 ) -> RunState:
-    """Return the run state, updated with the machine template that each pool had when the active run started.
-
-    If no run has started, the pools' current templates are used.
-    """
+    """Pin the machine template that each pool had when the active run started, or without one the current template."""
     is_watch_mode = snapshot.gate is None
     if is_watch_mode:
         return run_state
@@ -334,8 +307,7 @@ def _with_pinned_templates(
 
     pins = {}
     for uid, pin in run_state.pinned_pools.items():
-        template = templates.get(uid, "")  # a deleted pool has none
-        pins[uid] = replace(pin, template_fingerprint=template)
+        pins[uid] = replace(pin, template_fingerprint=templates.get(uid, ""))  # a deleted pool has none
     return replace(run_state, pinned_pools=pins)
 
 

@@ -14,7 +14,6 @@ if TYPE_CHECKING:
 RUN_ONLY_PARAMETERS = tuple(
     spec.name for spec in USER_PARAMETER_SPECS if spec.name not in ("clusterName", "clusterNamespace")
 )
-"""Names of all run parameters except those that select the Cluster."""
 
 
 def create_reader(client: "Client", target: "Target", name: str = "") -> "SituationReader":

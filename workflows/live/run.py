@@ -35,13 +35,9 @@ from guards.shared.argo.step_names import CONCLUDE_STEP, QUEUE_TEMPLATE, QUEUE_T
 from guards.shared.messages.text import printable
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
 
-POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")
-"""Pod waiting reasons that are normal for a second or two while a step starts."""
+POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")  # normal for a second or two while a step starts
 ESSENTIAL_STEPS = (*STEP_NAMES, CONCLUDE_STEP, REPORT_TEMPLATE)
-"""The names of the Workflow's built-in steps that every run needs.
-
-If the pod of such a step cannot start, the exit handler's pod probably cannot start either.
-"""
+"""The steps that every run needs. If the pod of one cannot start, the exit handler's pod probably cannot either."""
 _HOOK_PHASES = "|".join(PHASES_BY_TEMPLATE)
 HOOK_NODE_PATTERN = re.compile(rf"\]\.(?P<phase>{_HOOK_PHASES})\[\d+\]\.(?P<hook>[a-z0-9-]+)")
 """Finds a hook's phase and name in the full name of an Argo node, such as `...[0].before-machine[1].drain`."""
@@ -52,7 +48,6 @@ CREATOR_LABELS = (
 )
 """Labels in which the Argo Server records the submitting user, most readable first."""
 _MAX_CREATOR_CHARS = 63  # the length limit of a label's value
-_TIMESTAMP_KEYS = ("startedAt", "finishedAt")
 
 
 class SuspendedFor(StrEnum):
@@ -71,58 +66,32 @@ class Run:
     name: str
     uid: str
     scope: str
-    trigger_generation: str
-    """The control-plane generation that triggered the run. Empty if it was submitted manually."""
-    submitted_by: str
-    """The user who submitted the run. Empty if unknown."""
+    trigger_generation: str  # the control-plane generation that triggered the run; empty if it was submitted manually
+    submitted_by: str  # empty if unknown
     created_at: datetime
-    started_at: datetime | None
-    """The time when the run stopped waiting in Argo's queue and began to execute, or None if it has not yet."""
+    started_at: datetime | None  # when the run left Argo's queue and began to execute
     ended_at: datetime | None
-    phase: str
-    """The Workflow's Argo phase. It is also "Pending" if Argo has not processed it yet."""
-    current_step_name: str
-    """The step that is running or waiting for its pod. Empty if there is none."""
-    blocked_reason: str
-    """Argo's message on why the run is blocked, such as the lock, the image or scheduling. Empty if it is not."""
-    result: Result | None
-    """The run's result, or None if it has not ended."""
-    replaced_count: int | None
-    """The number of machines replaced. None if the run has not ended or recorded no count."""
-    parameters: Mapping[str, str]
-    """The run's arguments, plus the WorkflowTemplate's defaults once Argo has processed the Workflow."""
+    phase: str  # Argo's phase; also "Pending" if Argo has not processed the Workflow yet
+    current_step_name: str  # the step that is running or waiting for its pod, if any
+    blocked_reason: str  # Argo's message on why the run is blocked, such as the lock, the image or scheduling
+    result: Result | None  # None until the run has ended
+    replaced_count: int | None  # None if the run has not ended or recorded no count
+    parameters: Mapping[str, str]  # the arguments, plus the WorkflowTemplate's defaults once Argo has processed it
     updated_in_place_count: int = 0
-    """The number of machines that were updated in place."""
-    suspension: suspensions.Suspension | None = None
-    """The wait for an approval, a window or a check for which the run has suspended itself, or None."""
-    queued_since: datetime | None = None
-    """The time when the run began waiting for the `maxConcurrentClusters` semaphore, or None."""
-    is_suspended_in_argo: bool = False
-    """True if `spec.suspend` is set. This is independent of `suspension`, a wait that the run itself requested."""
-    shutdown_strategy: str = ""
-    """The Workflow's `spec.shutdown`: Stop or Terminate, or empty if no shutdown was requested."""
-    has_pod_start_failure: bool = False
-    """True if the pod of an essential step fails to start.
-
-    Hook pods and the pods that only show a machine's progress are not essential.
-    """
-    approval_ids: frozenset[str] = frozenset()
-    """The IDs of the approvals that operators have given."""
-    last_step_at: datetime | None = None
-    """When the run's last step ended, or else began. None if it has no step."""
-    mutex_holder: str = ""
-    """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
-    failed_hook_and_node_id: tuple[str, str] | None = None
-    """The hook that failed, and the ID of its pod's Argo node. None unless the run has failed."""
-    failed_step: StepResult | None = None
-    """The step that has failed, and that Argo will not retry. The Workflow may still be running."""
-    step_with_lost_pod: StepResult | None = None
-    """The step that has lost its pod, until Argo creates the next."""
+    suspension: suspensions.Suspension | None = None  # a wait for which the run has suspended itself
+    queued_since: datetime | None = None  # when the run began waiting for the `maxConcurrentClusters` semaphore
+    is_suspended_in_argo: bool = False  # `spec.suspend`, which is independent of `suspension`
+    shutdown_strategy: str = ""  # `spec.shutdown`: Stop, Terminate or empty
+    has_pod_start_failure: bool = False  # of an essential step; not of a hook, or of a pod that only shows progress
+    approval_ids: frozenset[str] = frozenset()  # of the approvals that operators have given
+    last_step_at: datetime | None = None  # when the last step ended, or else began
+    mutex_holder: str = ""  # NAMESPACE/NAME of the Workflow that holds the mutex for which this run waits
+    failed_hook_and_node_id: tuple[str, str] | None = None  # with its pod's Argo node; None unless the run has failed
+    failed_step: StepResult | None = None  # Argo will not retry it, but the Workflow may still be running
+    step_with_lost_pod: StepResult | None = None  # until Argo creates the next pod
     origin: Origin = Origin.PERSON
-    stops_after_machine: bool = False
-    """True if `stop --after-machine` has asked the run to finish its current machine and take no other."""
-    is_no_op: bool = False
-    """True if the run did nothing, because it was stopped in the queue or superseded by a newer run at once."""
+    stops_after_machine: bool = False  # `stop --after-machine` has asked the run to take no further machine
+    is_no_op: bool = False  # the run did nothing: it was stopped in the queue, or superseded at once
 
     @property
     def is_active(self) -> bool:
@@ -131,16 +100,11 @@ class Run:
 
     @property
     def has_monitoring_pod(self) -> bool:
-        """Return whether the run keeps a pod that monitors the cluster.
-
-        False only for a run that is suspended without such a pod, which happens only with the WorkflowTemplates of
-        earlier releases.
-        """
+        """False only for a run of an earlier release's WorkflowTemplate, which has no pod while it is suspended."""
         return self.suspension is None or self.suspension.is_monitored
 
     @property
     def suspended_for(self) -> SuspendedFor | None:
-        """The reason why the run is suspended, or None if it is not."""
         if self.is_suspended_in_argo:
             return SuspendedFor.MANUAL
         if self.suspension is None:
@@ -242,7 +206,7 @@ def _blocked_reason(workflow: Object, phase: str, blocked_nodes: list[Object]) -
 def _last_step_time(steps: list[StepResult]) -> datetime | None:
     times = []
     for step in steps:
-        for key in _TIMESTAMP_KEYS:
+        for key in ("startedAt", "finishedAt"):
             if time := get_time(step.argo_node, key):
                 times.append(time)
     return max(times, default=None)
@@ -291,7 +255,6 @@ def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
 
 
 def run_label_selector(parameters: Parameters) -> str:
-    """Return the label selector for the Cluster's runs."""
     return f"capi-rollout/cluster={parameters.cluster_name},capi-rollout/namespace={parameters.cluster_namespace}"
 
 

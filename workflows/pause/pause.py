@@ -27,35 +27,18 @@ from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
 from workflows.live.edit import update_with_retry
 from workflows.terminal.person import whoami
 
-CONFIRM_ATTEMPTS = 20
-"""How often to check whether the MachineDeployment controller has confirmed a pause."""
+CONFIRM_ATTEMPTS = 20  # checks whether the MachineDeployment controller has confirmed a pause
 CONFIRM_INTERVAL_SECONDS = 0.5
-
-FIELD_MANAGER = "capi-rollout"
-"""The CLI's field manager name, which the API server derives from the User-Agent.
-
-Flux does not revert fields that this manager owns.
-"""
-BRAKE_VALUE_PREFIX = "capi-rollout brake by "
-"""Prefix of the value that the `brake` command writes to Cluster API's paused annotation.
-
-The user name and the time follow it.
-"""
-BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"
-"""The annotation in which earlier releases recorded who ran `brake`.
-
-Those releases set Cluster API's paused annotation to just "true".
-"""
+FIELD_MANAGER = "capi-rollout"  # the API server derives it from the User-Agent; Flux does not revert its fields
+BRAKE_VALUE_PREFIX = "capi-rollout brake by "  # of the paused annotation; the user and the time follow
+BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"  # earlier releases put the author here, and paused with just "true"
 
 
 @dataclass(frozen=True, slots=True)
 class PauseAnnotation:
-    """The paused annotation of one object."""
-
     object_kind: Kind
     object_name: str
-    brake_author: str
-    """The author and time of the pause. Empty if `brake` did not set it."""
+    brake_author: str  # with the time; empty if `brake` did not set the pause
 
     def is_on_pool(self, pool: Pool) -> bool:
         """Return whether the annotation is on the pool itself, and not on one of its MachineSets or Machines."""
@@ -88,9 +71,6 @@ class _Brake:
             return
         self.report(f"{subject} {'paused' if was_written else 'was already paused'}")
 
-    def has_failed_on(self, pool: Pool) -> bool:
-        return f"{pool.kind} {pool.name}" in self.failures
-
 
 def pause_pools(
     cluster: ManagementCluster,
@@ -111,12 +91,16 @@ def pause_pools(
     for pool in pools:
         if pool.scope is Scope.WORKERS:
             _pause_machine_sets(brake, snapshot, pool, sleep)
-    _pause_updating_machines(brake, snapshot, pools)
+    try:
+        for name in _machines_in_update(cluster, snapshot, pools):
+            brake.pause(MACHINE, name)
+    except KubeError as error:
+        brake.failures[MACHINE.name] = f"an in-place update may still be running: {error}"
     return list(brake.failures.values())
 
 
 def _pause_machine_sets(brake: _Brake, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object]) -> None:
-    expects_confirmation = not brake.has_failed_on(pool)
+    expects_confirmation = f"{pool.kind} {pool.name}" not in brake.failures
     try:
         for name in _machine_sets_until_confirmed(brake.cluster, snapshot, pool, sleep, wait=expects_confirmation):
             brake.pause(MACHINE_SET, name)
@@ -124,19 +108,8 @@ def _pause_machine_sets(brake: _Brake, snapshot: Snapshot, pool: Pool, sleep: Ca
         brake.failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
 
 
-def _pause_updating_machines(brake: _Brake, snapshot: Snapshot, pools: Sequence[Pool]) -> None:
-    try:
-        for name in _machines_in_update(brake.cluster, snapshot, pools):
-            brake.pause(MACHINE, name)
-    except KubeError as error:
-        brake.failures[MACHINE.name] = f"an in-place update may still be running: {error}"
-
-
 def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:
-    """Return the pools' Machines that are being updated in place. Pausing a pool does not stop these updates.
-
-    The Machines are listed again, because an update may have started since the last poll.
-    """
+    """Return the pools' Machines in an in-place update. They are listed again, because one may have just begun."""
     members: set[str] = set()
     for pool in pools:
         members.update(machine.name for machine in snapshot.machines_in_pool(pool))
@@ -162,7 +135,6 @@ def _machine_sets_until_confirmed(
     """Yield the name of each of the pool's MachineSets once, until its controller confirms the pause.
 
     A reconcile that began earlier may create another MachineSet until the Paused condition turns True.
-
     Without `wait`, the MachineSets are listed only once.
     """
     kind = pool_kind(pool.kind, pool.provider)
@@ -225,10 +197,7 @@ def remove_pause_annotation(cluster: ManagementCluster, namespace: str, pause: P
 
 
 def read_brake_author(resource: Object) -> str:
-    """Return the author and time of the object's `brake` pause.
-
-    Empty if it is not paused, or was paused by something else.
-    """
+    """Return the author and time of the object's pause. Empty unless `brake`, and nothing else, has set it."""
     value = get_annotation(resource, PAUSED_ANNOTATION) or ""
     other_managers = _annotation_managers(resource) - {FIELD_MANAGER}
     if other_managers:

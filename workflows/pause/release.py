@@ -1,20 +1,104 @@
-"""Selection of the paused pools that the `release` command resumes, and the warnings that it shows first.
+"""What `release` asks, does and prints. A pause that `brake` did not set is called *foreign*, and stays."""
 
-The budget is `maxConcurrentUnavailable`, the number of machines that may be down at once. Cluster API rolls out each
-pool independently, so resuming several pools that the admission gate does not hold can exceed it.
-"""
-
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.rollout.rules.pause_commands import is_rolling, unpaused_rolling_pools
 from guards.exits import Exit
+from guards.kube.ports import ManagementCluster
 from guards.parameters import BudgetScope, Scope
+from guards.shared.messages.text import printable
+from guards.shared.naming import PAUSED_ANNOTATION
 from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
+from workflows.pause.pause import PauseAnnotation, read_pause_annotations, remove_pause_annotation
+from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.problem import CommandError
+from workflows.terminal.program import with_invoked_name
+
+_MAX_AUTHOR_CHARS = 200
+
+
+def release_pools(
+    client: ManagementCluster, poll: Poll, names: Sequence[str], echo: Callable[[str], object], *, yes: bool
+) -> None:
+    """Remove the pauses of `brake` from the named pools, or from all, once the operator agrees."""
+    snapshot = poll.snapshot
+    chosen_pools = select_pools(snapshot, names)
+    pauses_by_pool = _read_pauses_by_pool(client, snapshot)
+    released = []
+    for pool in chosen_pools:
+        pauses = pauses_by_pool.get(pool, [])
+        for line in _foreign_pause_lines(snapshot, pool, pauses):
+            echo(line)
+        if _brake_pauses(pauses):
+            released.append(pool)
+    if not released:
+        echo(f"{snapshot.cluster.name}: nothing to release")
+        return
+
+    print_and_confirm(_release_prompt(poll, released, pauses_by_pool), yes)
+    for pool in released:
+        for pause in _brake_pauses(pauses_by_pool[pool]):
+            was_released = remove_pause_annotation(client, snapshot.cluster.namespace, pause)
+            outcome = "released" if was_released else "was changed by someone else; left unchanged"
+            echo(f"{pause} {outcome}")
+    for line in _still_paused_lines(snapshot, pauses_by_pool, released):
+        echo(line)
+
+
+def _read_pauses_by_pool(client: ManagementCluster, snapshot: Snapshot) -> dict[Pool, list[PauseAnnotation]]:
+    """Read the paused annotations of each pool that is paused or has a paused Machine."""
+    by_pool = {}
+    for pool in snapshot.pools:
+        if pool.paused_object_names or any(machine.paused for machine in snapshot.machines_in_pool(pool)):
+            by_pool[pool] = read_pause_annotations(client, snapshot, pool)
+    return by_pool
+
+
+def _brake_pauses(pauses: list[PauseAnnotation]) -> list[PauseAnnotation]:
+    return [pause for pause in pauses if pause.brake_author]
+
+
+def _release_prompt(poll: Poll, released: list[Pool], pauses_by_pool: dict[Pool, list[PauseAnnotation]]) -> str:
+    """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
+    lines = []
+    resumed = []
+    for pool in released:
+        author = _brake_pauses(pauses_by_pool[pool])[-1].brake_author  # the pool's own pause is listed last
+        lines.append(f"release {pool}, paused by {printable(author, _MAX_AUTHOR_CHARS)}")
+        # Somebody else's pause on the pool itself stays in place.
+        if all(pause.brake_author for pause in pauses_by_pool[pool] if pause.is_on_pool(pool)):
+            resumed.append(pool)
+    return with_invoked_name("\n".join([*lines, *_release_warnings(poll, resumed)]))
+
+
+def _foreign_pause_lines(snapshot: Snapshot, pool: Pool, pauses: list[PauseAnnotation]) -> Iterator[str]:
+    """Yield a message for each pause that stays in place because `brake` did not set it.
+
+    This includes pauses that a user set with the commands suggested in a run's status message.
+    """
+    annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
+    for pause in pauses:
+        if not pause.brake_author:
+            yield f"{pause} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
+            yield f"  {annotate} {pause.object_kind.resource} {pause.object_name} {PAUSED_ANNOTATION}-"
+
+    is_pool_annotated = any(str(pause) == pool.reference for pause in pauses)
+    if pool.is_paused and not is_pool_annotated:
+        yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
+
+
+def _still_paused_lines(
+    snapshot: Snapshot, pauses_by_pool: dict[Pool, list[PauseAnnotation]], released: list[Pool]
+) -> Iterator[str]:
+    """Yield the command that releases each pool which --pool has left out."""
+    for pool, pauses in pauses_by_pool.items():
+        if _brake_pauses(pauses) and pool not in released:
+            command = with_invoked_name(release_pool_command(snapshot, pool))
+            yield f"{pool} stays paused until you run:\n  {command}"
 
 
 def select_pools(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
@@ -38,7 +122,6 @@ def _find_pool(snapshot: Snapshot, name: str) -> Pool:
 
 
 def release_pool_command(snapshot: Snapshot, pool: Pool) -> str:
-    """Return the `capi-rollout release` command that unpauses only this pool."""
     is_name_unique = sum(other.name == pool.name for other in snapshot.pools) == 1
     name = pool.name if is_name_unique else _qualified_name(pool)
     return f"{cluster_command('release', snapshot)} --pool {name}"
@@ -49,9 +132,9 @@ def _qualified_name(pool: Pool) -> str:
 
 
 def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[Pool, ...]:
-    """Return the pools that would roll out at the same time if the paused pools `released_pools` were resumed.
+    """Return the pools that would roll out at the same time if `released_pools` were resumed, and exceed the budget.
 
-    The result is empty unless together they would exceed `maxConcurrentUnavailable`.
+    Cluster API rolls out each pool that the gate does not hold on its own, whatever `maxConcurrentUnavailable` says.
     """
     snapshot = poll.snapshot
     resumed_or_running = {*released_pools, *unpaused_rolling_pools(snapshot)}
@@ -69,26 +152,26 @@ def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[P
     return ()
 
 
-def _may_remove_without_permit(snapshot: Snapshot) -> bool:
-    return not are_all_pools_gated(snapshot) or bool(active_overrides(snapshot))
-
-
-def release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
+def _release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
     unready_names = [
         machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)
     ]
-    if unready_names and _may_remove_without_permit(snapshot):
+    if unready_names and (not are_all_pools_gated(snapshot) or active_overrides(snapshot)):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(unready_names)}"
 
     if parallel_pools := find_parallel_pools(poll, released_pools):
-        names = ", ".join(pool.name for pool in parallel_pools)
-        yield (
-            f"warning: {names} would roll out in parallel, each with a machine down at the same time; "
-            f"the budget is {poll.parameters.max_concurrent_unavailable}."
-        )
-        if already_rolling := [pool.name for pool in parallel_pools if pool not in released_pools]:
-            yield f"Wait until {', '.join(already_rolling)} has finished."
-        else:
-            yield f"Release one pool at a time:\n  {release_pool_command(snapshot, parallel_pools[0])}"
+        yield from _parallel_rollout_warning(poll, parallel_pools, released_pools)
+
+
+def _parallel_rollout_warning(poll: Poll, parallel_pools: Sequence[Pool], released: Sequence[Pool]) -> Iterator[str]:
+    names = ", ".join(pool.name for pool in parallel_pools)
+    yield (
+        f"warning: {names} would roll out in parallel, each with a machine down at the same time; "
+        f"the budget is {poll.parameters.max_concurrent_unavailable}."
+    )
+    if already_rolling := [pool.name for pool in parallel_pools if pool not in released]:
+        yield f"Wait until {', '.join(already_rolling)} has finished."
+    else:
+        yield f"Release one pool at a time:\n  {release_pool_command(poll.snapshot, parallel_pools[0])}"

@@ -23,42 +23,28 @@ _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 class RunPreview:
     """The data from which `plan` builds its preview for one live cluster."""
 
-    situation: Situation
-    """The cluster's current state, or its predicted state after the commits."""
+    situation: Situation  # the cluster's current state, or its predicted state after the commits
     situation_with_waits: Situation
     """Like `situation`, but with the waits of each pending removal, for the notices about the gate.
 
     It uses the installed settings and not those of the local config file, unless commits are previewed.
     """
     preflight_result: Result
-    """The result that preflight would give if a run started in the cluster state that `plan` is previewing."""
-    refusals: tuple[Finding, ...]
-    """The reasons for which preflight would refuse the run. Empty if it would not."""
-    is_self_managed: bool | None
-    """True if the cluster is its own management cluster. None if the Nodes cannot be read."""
-    revision_range: str = ""
-    """The git range that `plan` previews, as if its commits were already applied. Empty if there is none."""
-    git_notices: tuple[Insight, ...] = ()
-    """The problems that `plan` found in the manifests of the commits that it is previewing."""
+    refusals: tuple[Finding, ...]  # empty if preflight would not refuse the run
+    is_self_managed: bool | None  # None if the Nodes cannot be read
+    revision_range: str = ""  # previewed as if its commits were applied; empty if there is none
+    git_notices: tuple[Insight, ...] = ()  # the problems in the manifests of those commits
     commit_outcomes: tuple[PreconditionOutcome, ...] = ()
     """The preconditions that did not pass for the commits' next machines, given the machines that run now."""
-    other_cluster_pool_names: tuple[str, ...] = ()
-    """The pools of other Clusters that are also changed by the commits being previewed."""
-    credential_expires_at: datetime | None = None
-    """Expiry of the caller's client certificate, if known."""
-    pool_reductions: "tuple[PoolReduction, ...]" = ()
-    """Pools that are scaled down or deleted, either in the live cluster or by the commits being previewed."""
+    other_cluster_pool_names: tuple[str, ...] = ()  # the pools of other Clusters that the commits change too
+    credential_expires_at: datetime | None = None  # of the caller's client certificate
+    pool_reductions: "tuple[PoolReduction, ...]" = ()  # in the live cluster, or by the commits
     unevaluated_changes: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     run_timeout: timedelta = _DEFAULT_DEADLINE
-    """The maximum duration of a run."""
     exempt_pool_changes: "tuple[PoolChange, ...]" = ()
-    """The changes that the previewed commits make to MachineDeployments that are exempt from the gate.
-
-    They need their own field because the snapshot of the live cluster leaves out exempt pools.
-    """
-    breaks_gate: bool = False
-    """Whether the previewed commits leave the gate with a fault."""
+    """The commits' changes to exempt MachineDeployments, which the snapshot of the live cluster leaves out."""
+    breaks_gate: bool = False  # whether the commits leave the gate with a fault
 
     @property
     def is_enforced(self) -> bool:

@@ -7,10 +7,8 @@ from workflows.gitops.range_analysis import RULES
 from workflows.live.insight import Insight, Level, sort_by_severity
 from workflows.plan.model import Commits, Plan
 
-MAX_FINDINGS = 4
-"""The number of findings up to which all are shown."""
-MAX_REASONS = 8
-"""The number of a pool's changed fields up to which all are shown."""
+MAX_FINDINGS = 4  # the number of findings up to which all are shown
+MAX_REASONS = 8  # the number of a pool's changed fields up to which all are shown
 
 
 def truncate_reasons(fields: Sequence[str]) -> Sequence[str]:

@@ -22,8 +22,7 @@ from workflows.plan.summaries import (
     headline_without_plans,
 )
 
-MAX_TEXT_CHARACTERS = 2_000
-"""The length at which a single text of the plan is cut off."""
+MAX_TEXT_CHARACTERS = 2_000  # the length at which a single text of the plan is cut off
 _PLAIN_STYLE = ""
 _BLANK_LINE: StyledLine = ("", _PLAIN_STYLE)
 

@@ -146,10 +146,7 @@ def _not_checked_suffix(plan: Plan) -> str:
 
 
 def _is_exempt_deployment(pool: PoolPlan) -> bool:
-    """Return whether the pool is a MachineDeployment that is exempt from the gate.
-
-    `plan` does not read its machines.
-    """
+    """Return whether the pool is an exempt MachineDeployment, whose machines `plan` does not read."""
     return pool.exempt and pool.scope is Scope.WORKERS
 
 

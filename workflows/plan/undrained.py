@@ -40,10 +40,8 @@ class ControlPlaneWorkloads:
 
     workload_names: tuple[str, ...] = ()
     """Each as `Kind NAMESPACE/NAME`. Those with a volume claim come first."""
-    is_schedulable: bool = False
-    """Whether one of the Nodes has no taint that keeps applications away."""
-    read_error: str = ""
-    """Why the Nodes or their pods could not be read."""
+    is_schedulable: bool = False  # whether one of the Nodes has no taint that keeps applications away
+    read_error: str = ""  # why the Nodes or their pods could not be read
 
     @property
     def warning_message(self) -> str:

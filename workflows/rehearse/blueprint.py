@@ -36,13 +36,11 @@ from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump
 from workflows.yamls.reading import InvalidYaml
 
-DEFAULT_POOL_SIZE = 3
-"""The number of machines assumed for a pool of unknown size."""
+DEFAULT_POOL_SIZE = 3  # assumed for a pool of unknown size
 
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
-FILE_MARKER = "# A cluster for rehearsals"
-"""The text with which every snapshot file begins. Only such a file may be overwritten."""
+FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten
 FILE_HEADER = f"""\
 {FILE_MARKER}: capi-rollout rehearse --snapshot {{path}}
 # Pools, machine start and deletion times, and run parameters. Contains no secrets.
@@ -107,10 +105,7 @@ class Blueprint(ConfigSection):
     hooks: HooksText | None = None
     """The names of the hooks, in the format of the run parameter `hooks`. They are assumed to succeed."""
     windows: str | None = None
-    """The maintenance windows for enforce mode, in the format of the run parameter `windows`.
-
-    They are not simulated.
-    """
+    """The maintenance windows for enforce mode, in the format of the run parameter `windows`. Not simulated."""
 
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
@@ -161,10 +156,7 @@ class Blueprint(ConfigSection):
 
     @property
     def exempt(self) -> str:
-        """The value of the run parameter `exempt`, which lists the pools that roll out without permits.
-
-        An example is `control-plane,workers/gpu`.
-        """
+        """The run parameter `exempt`: the pools that roll out without permits, as in `control-plane,workers/gpu`."""
         keys = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         if self.control_plane.exempt:
             keys.insert(0, Scope.CONTROL_PLANE)
@@ -238,19 +230,16 @@ def _seconds(duration: timedelta | None) -> float | None:
 
 
 def unique_pool_name(name: str, control_plane: Pool) -> str:
-    """Return a worker pool's name, with a suffix if it equals the control plane's.
-
-    The simulator identifies pools by name alone.
-    """
+    """Add a suffix to a worker pool's name that equals the control plane's. The simulator knows pools by name alone."""
     return f"{name}-workers" if name == control_plane.name else name
 
 
 def version_or_default(version: str) -> str:
-    """Return `version` if it has the form vX.Y.Z, which a simulated patch upgrade needs.
-
-    Otherwise return the simulator's default Kubernetes version.
-    """
+    """Return `version` if it has the form vX.Y.Z, which a simulated patch upgrade needs, or else the default."""
     return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL_TEMPLATE.version
+
+
+# From the config file
 
 
 def blueprint_from_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
@@ -309,18 +298,15 @@ def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str
     return defaults | site.parameters_of(namespace, cluster)
 
 
+# Snapshot files
+
+
 class BadSnapshot(Exception):
-    """The snapshot file cannot be used.
-
-    The message names the file and each invalid key, with what was seen and expected.
-    """
+    """The snapshot file cannot be used. The message names it and each invalid key, with what was seen and expected."""
 
 
-def save(blueprint: Blueprint, path: Path) -> None:
-    """Write the cluster description to a `--snapshot` file.
-
-    Raises BadSnapshot instead of overwriting a file that is not a snapshot. May also raise OSError.
-    """
+def write_snapshot(blueprint: Blueprint, path: Path) -> None:
+    """Raises BadSnapshot instead of overwriting a file that is not a snapshot. May also raise OSError."""
     if path.exists() and not _is_snapshot(path):
         raise BadSnapshot(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
@@ -332,8 +318,8 @@ def _is_snapshot(path: Path) -> bool:
         return file.read(len(FILE_MARKER)) == FILE_MARKER
 
 
-def load(path: Path) -> Blueprint:
-    """Read a snapshot file. Raises BadSnapshot."""
+def read_snapshot(path: Path) -> Blueprint:
+    """Raises BadSnapshot."""
     try:
         documents = parse(read_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:

@@ -17,7 +17,7 @@ The modules that load the simulator are imported inside functions, so that other
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand
@@ -29,9 +29,6 @@ from workflows.terminal.console import OutputFormat, handle_command_errors, prin
 from workflows.terminal.options import ClusterOptions, parameter_flags, parse_run_parameters
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import passed_flags, unused_flag_warnings
-
-if TYPE_CHECKING:
-    from workflows.rehearse.play import PreparedRun
 
 EXAMPLES = """\b
 examples:
@@ -121,7 +118,10 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
+    from workflows.rehearse.compare import compare_modes
     from workflows.rehearse.own import Settings, prepare_example
+    from workflows.rehearse.play import perform
+    from workflows.rehearse.show import print_rehearsal
     from workflows.rehearse.source import ClusterSource, prepare_upgrades
 
     source = ClusterSource(options, from_cluster, snapshot)
@@ -156,10 +156,12 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
             print_message(NOT_SIMULATED_NOTE)
         if compare:
             watch_run, enforce_run = prepared_runs
-            exit_code = _run_and_compare(watch_run, enforce_run)
+            chart, rehearsal = compare_modes(watch_run, enforce_run)
+            typer.echo(chart, nl=False)
         else:
-            exit_code = _run_and_show(prepared_runs[0], output, log=log)
-    raise typer.Exit(exit_code)
+            rehearsal = perform(prepared_runs[0])
+            print_rehearsal(rehearsal, output.value, log=log)
+    raise typer.Exit(rehearsal.exit)
 
 
 def _warn_of_connection_flags(options: ClusterOptions) -> None:
@@ -197,22 +199,3 @@ def _usage_errors(*, is_own_cluster: bool) -> Iterator[None]:
         list_command = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
         problem = str(error).rstrip("?")  # it may end with "did you mean ...?"
         raise CommandError(Exit.USAGE, f"{problem}. Next: {list_command}") from error
-
-
-def _run_and_show(prepared: "PreparedRun", output: OutputFormat, *, log: bool) -> int:
-    """Simulate one run, print it, and return its exit code."""
-    from workflows.rehearse.play import perform
-    from workflows.rehearse.show import print_rehearsal
-
-    rehearsal = perform(prepared)
-    print_rehearsal(rehearsal, output.value, log=log)
-    return rehearsal.exit
-
-
-def _run_and_compare(watch: "PreparedRun", enforce: "PreparedRun") -> int:
-    """Simulate both modes, print them side by side, and return the exit code of the enforced run."""
-    from workflows.rehearse import compare
-
-    watched, enforced = compare.simulate_both_modes(watch, enforce)
-    typer.echo(compare.render_chart(watched, enforced), nl=False)
-    return enforced.rehearsal.exit

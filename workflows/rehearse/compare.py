@@ -22,17 +22,17 @@ PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKER
 
 @dataclass(frozen=True, slots=True)
 class ChartSide:
-    """One half of the `rehearse --compare` chart: the simulated run in watch mode or in enforce mode.
-
-    `frames` extend past the end of the run, because the controllers keep working.
-    """
+    """One half of the chart: the simulated run in watch mode or in enforce mode."""
 
     rehearsal: Rehearsal
-    frames: tuple[Frame, ...]
+    frames: tuple[Frame, ...]  # they extend past the end of the run, because the controllers keep working
 
 
-def simulate_both_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[ChartSide, ChartSide]:
-    """Simulate both modes, and record both clusters until the longer run ends."""
+def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehearsal]:
+    """Simulate both modes until the longer run ends. Return the text chart, and the run in enforce mode.
+
+    The chart has one row per machine, then the most machines down at once and each run's result.
+    """
     watch_recorder = FrameRecorder(watch.simulation)
     enforce_recorder = FrameRecorder(enforce.simulation)
     watch_run = perform(watch)
@@ -44,15 +44,10 @@ def simulate_both_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[Chart
     chart_seconds = 60 * minutes_per_column * BAR_COLUMNS
     watch.simulation.advance(chart_seconds - watch_run.simulated_seconds)
     enforce.simulation.advance(chart_seconds - enforce_run.simulated_seconds)
-    return ChartSide(watch_run, watch_recorder.frames()), ChartSide(enforce_run, enforce_recorder.frames())
-
-
-def render_chart(watch: ChartSide, enforce: ChartSide) -> str:
-    """Return a text chart that compares watch mode with enforce mode.
-
-    It has one row per machine, then the most machines down at once and each run's result.
-    """
-    return "".join(f"{line.rstrip()}\n" for line in _chart_lines(watch, enforce))
+    lines = _chart_lines(
+        ChartSide(watch_run, watch_recorder.frames()), ChartSide(enforce_run, enforce_recorder.frames())
+    )
+    return "".join(f"{line.rstrip()}\n" for line in lines), enforce_run
 
 
 def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:

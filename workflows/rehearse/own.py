@@ -38,7 +38,7 @@ FAULTS_BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fa
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The user's options for a rehearsal: run parameters, random seed and simulated Cluster API version."""
+    """The user's options for a rehearsal."""
 
     parameter_overrides: Mapping[str, str]
     seed: int
@@ -98,8 +98,6 @@ def commit_play(
 
 
 class _FaultInjection(NamedTuple):
-    """A fault and the pool into which it is injected."""
-
     fault: Fault
     pool: Pool
 
@@ -144,12 +142,11 @@ def _next_patch(version: str) -> str:
     return f"{major_and_minor}.{int(patch) + 1}"
 
 
-def _find_fault(name: str, noun: str = "fault", other_names: Iterable[str] = ()) -> Fault:
-    """Return the simulated fault with this name or rule ID.
+# The user's choice of faults and pools
 
-    If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and
-    `other_names`. The message calls the name a `noun`.
-    """
+
+def _find_fault(name: str, noun: str = "fault", other_names: Iterable[str] = ()) -> Fault:
+    """Return the fault with this name or rule ID. Raises ValueError, which may also suggest one of `other_names`."""
     fault = FAULTS.get(name) or FAULTS_BY_RULE.get(name)
     if fault is None:
         hint = did_you_mean(name, (*other_names, *FAULTS, *FAULTS_BY_RULE))
@@ -193,10 +190,7 @@ def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
 
 
 def _select_changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
-    """Return the pools that the simulated commit changes: the one named by `only`, or else all pools in `scope`.
-
-    Raises ValueError if no pool has that name.
-    """
+    """Return the pools that the commit changes: the one named by `only`, or else all in `scope`. Raises ValueError."""
     if only is None:
         return _pools_by_target(blueprint).get(scope, blueprint.pools)
 
@@ -212,14 +206,13 @@ def _suggest_pool(name: str, known_names: list[str]) -> str:
     return did_you_mean(name, known_names) or f", known: {', '.join(known_names)}"
 
 
+# The run's parameters
+
+
 def _merge_parameter_values(
     blueprint: Blueprint, injections: Sequence[_FaultInjection], overrides: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return the parameters of the simulated run.
-
-    They start as the cluster's own parameters. Parameters that the injected faults need override those, and the user's
-    `overrides` come last.
-    """
+    """Return the cluster's own parameters, overridden by those that the faults need, and then by the user's."""
     values = _cluster_parameters(blueprint)
     for fault, pool in injections:
         is_remediation_off = values.get("maxRemediations", "0") == "0"
@@ -254,10 +247,13 @@ def _cluster_parameters(blueprint: Blueprint) -> dict[str, str]:
     return values
 
 
+# The title
+
+
 def _describe_rehearsal(
     blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[_FaultInjection], overrides: Mapping[str, str]
 ) -> str:
-    """Return the title of the rehearsal: the changed pools, the faults, and what is assumed."""
+    """Name the changed pools, the faults and the assumptions: "a commit replaces homelab-cp (3), gpu (2, exempt)"."""
     sizes = []
     control_plane_first = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
     for pool in control_plane_first:

@@ -18,12 +18,8 @@ from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_chec
 from workflows.rehearse.workflow import SimulatedWorkflow
 
 WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
-"""The simulated Workflow's name, namespace and UID.
-
-A run needs them to hold the Lease, which it must do to remediate or grant permits.
-"""
-RUNNER_NODE = "management-1"
-"""The Node on which the simulated steps run. It belongs to no machine that is replaced."""
+"""A run needs these to hold the Lease, which it must do to remediate or grant permits."""
+RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
 STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 """The health check that protects a scenario's replicated volume in enforce mode."""
 _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
@@ -35,11 +31,42 @@ class PreparedRun:
 
     name: str
     summary: str
-    cli_arguments: str
-    """The `rehearse` arguments that reproduce this run, without the seed."""
+    cli_arguments: str  # those of `rehearse` that reproduce this run, without the seed
     seed: int
     simulation: Simulation
     parameters: Parameters
+
+
+def perform(prepared: PreparedRun) -> Rehearsal:
+    """Run a prepared rehearsal to its end and return the result."""
+    simulation = prepared.simulation
+    start_second = simulation.engine.elapsed_seconds
+    peaks = _track_peaks(simulation)
+    recorder = FrameRecorder(simulation)
+
+    workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
+    result = workflow.run()
+
+    volume = simulation.volume
+    return Rehearsal(
+        scenario=prepared.name,
+        summary=prepared.summary,
+        arguments=prepared.cli_arguments,
+        seed=prepared.seed,
+        api=simulation.capi_version,
+        enforce=prepared.parameters.enforce,
+        exit=int(result.exit),
+        decision=workflow.decision,
+        sentence=result.sentence,
+        reason=result.reason,
+        commands=result.commands,
+        simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),
+        requests=simulation.request_count,
+        worst={scope: Worst(**peak) for scope, peak in peaks.items()},
+        lines=workflow.log_lines,
+        copies=Copies(fewest=volume.lowest_copy_count, wanted=volume.desired_copy_count) if volume else None,
+        frames=recorder.frames(),
+    )
 
 
 def rehearse_scenario(
@@ -73,11 +100,7 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
 
 
 def build_run_parameters(values: Mapping[str, str]) -> Parameters:
-    """Validate and return the run parameters for a simulated run.
-
-    If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
-    Lease. Watch mode has neither hooks nor checks.
-    """
+    """Validate the parameters of a simulated run. Watch mode has neither hooks nor checks."""
     if values.get("enforce") != "true":
         values = {name: value for name, value in values.items() if name not in _ENFORCE_ONLY_PARAMETERS}
     parameters = Parameters.model_validate(values)
@@ -90,38 +113,6 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
 def may_remediate(parameters: Parameters) -> bool:
     """Return whether the run may reboot and delete machines."""
     return parameters.max_remediations > 0
-
-
-def perform(prepared: PreparedRun) -> Rehearsal:
-    """Run a prepared rehearsal to its end and return the result."""
-    simulation = prepared.simulation
-    start_second = simulation.engine.elapsed_seconds
-    peaks = _track_peaks(simulation)
-    recorder = FrameRecorder(simulation)
-
-    workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
-    result = workflow.run()
-
-    volume = simulation.volume
-    return Rehearsal(
-        scenario=prepared.name,
-        summary=prepared.summary,
-        arguments=prepared.cli_arguments,
-        seed=prepared.seed,
-        api=simulation.capi_version,
-        enforce=prepared.parameters.enforce,
-        exit=int(result.exit),
-        decision=workflow.decision,
-        sentence=result.sentence,
-        reason=result.reason,
-        commands=result.commands,
-        simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),
-        requests=simulation.request_count,
-        worst={scope: Worst(**peak) for scope, peak in peaks.items()},
-        lines=workflow.log_lines,
-        copies=Copies(fewest=volume.lowest_copy_count, wanted=volume.desired_copy_count) if volume else None,
-        frames=recorder.frames(),
-    )
 
 
 def format_flags(values: Mapping[str, str]) -> list[str]:

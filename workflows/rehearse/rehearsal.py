@@ -18,8 +18,7 @@ from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 
 READY = "Ready"
-WHOLE_CLUSTER = ""
-"""In place of a scope, selects both the control plane and the workers."""
+WHOLE_CLUSTER = ""  # in place of a scope, selects both the control plane and the workers
 _STATE_BY_DELETION_REASON = {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}
 
 
@@ -67,24 +66,14 @@ class ServerSlot:
     """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
 
     scope: str
-    original_machine_name: str
-    """The name of the Machine that ran on this physical server when the simulated run began."""
+    original_machine_name: str  # the Machine on this server when the run began
     latest_machine_name: str
-    """The name of the latest Machine on this physical server.
-
-    Until the server's original Machine is replaced, this is that Machine's name.
-    """
-    state: str = READY
-    """The state of the latest Machine on this server, such as Ready, draining or booting."""
-    first_down_at: float | None = None
-    """The simulated time at which this physical server first went out of service. None if it never did."""
-    last_transition_at: float = 0.0
-    """The time when the server last went into or out of service."""
-    past_downtime_seconds: float = 0.0
-    """The server's total downtime in seconds, excluding an outage that is still going on."""
+    state: str = READY  # of the latest Machine, such as Ready, draining or booting
+    first_down_at: float | None = None  # when the server first went out of service
+    last_transition_at: float = 0.0  # when it last went into or out of service
+    past_downtime_seconds: float = 0.0  # without an outage that is still going on
 
     def downtime_seconds(self, now: float) -> float:
-        """Return the total seconds of downtime up to `now`."""
         if self.state == READY:
             return self.past_downtime_seconds
         current_outage = now - self.last_transition_at
@@ -196,10 +185,7 @@ def _describe_state(machine: MachineRecord | None) -> str:
 
 
 def peak_unavailable(frames: Iterable[Frame], scope: str = WHOLE_CLUSTER) -> tuple[int, float]:
-    """Return the peak number of simulated servers that were down at once, and the total seconds spent at that peak.
-
-    `scope` is `control-plane`, `workers`, or `WHOLE_CLUSTER`.
-    """
+    """Return the peak number of servers that were down at once, and the total seconds spent at that peak."""
     seconds_by_count: dict[int, float] = {0: 0.0}
     for frame, next_frame in pairwise(frames):
         down = sum(slot.state != READY and slot.is_in_scope(scope) for slot in frame.slots)

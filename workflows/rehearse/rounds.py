@@ -50,14 +50,15 @@ from guards.shared.naming import lease_name
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import StoredObject
 from guards.subcommand_parameters import RoundParameters
-from workflows.rehearse.journals import OutputJournal
+from workflows.rehearse.pods import OutputJournal
 
 T = TypeVar("T")
 Process = Generator[float, None, T]
 """A simulated process: a generator that yields the number of seconds to sleep."""
 
-# How long the rounds may go on after the supervising step has ended. Any longer is a bug.
+# How long the rounds, and one of their pods, may go on after the supervising step has ended. Any longer is a bug.
 _MAX_ROUNDS_OVERRUN_SECONDS = 4000
+_MAX_POD_OVERRUN_SECONDS = 120
 
 _MIN_POLL_SECONDS = 2
 _MAX_POLL_SECONDS = 20
@@ -67,9 +68,6 @@ _UNKNOWN_ROUND = ""
 _RUN_IDENTITY_FIELDS = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
 _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
 """The phases whose hooks run before each of a round's pods."""
-
-# How long the pod may go on after the supervising step has ended. Any longer is a bug.
-_MAX_POD_OVERRUN_SECONDS = 120
 
 
 def node_parameters(values: Mapping[str, str]) -> Object:
@@ -83,10 +81,8 @@ class SimulatedRounds(ABC):
     cluster: Simulation
     parameters: Parameters
     nodes: dict[str, Object]
-    stopped = False
-    """Whether the Workflow was stopped, after which no round is resumed."""
-    latency = 4.0
-    """The seconds of overhead that Argo adds to each pod."""
+    stopped = False  # once the Workflow is stopped, no round is resumed
+    latency = 4.0  # the seconds of overhead that Argo adds to each pod
 
     @abstractmethod
     def publish(self) -> None:
@@ -303,8 +299,7 @@ class _OnePoll:
     """
 
     cluster: Simulation
-    step: Object
-    """The Workflow node of the supervising step."""
+    step: Object  # the Workflow node of the supervising step
     slept: float = 0.0
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:

@@ -18,29 +18,19 @@ if TYPE_CHECKING:
 OUTPUT_FORMATS = ("table", "json", "yaml", "name")
 _STEP_WIDTH = len("control-plane")
 
-MAX_WIDTH = 100
-"""Maximum output width in columns."""
+MAX_WIDTH = 100  # columns
 FRAME_SECONDS = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
-MAX_ANIMATION_SECONDS = 15.0
-"""Maximum duration of the whole animation in seconds, however large the pools are."""
-FIXED_COLUMNS = 40
-"""The number of terminal columns that a row of the `rehearse` table needs besides its two machine names."""
+MAX_ANIMATION_SECONDS = 15.0  # however large the pools are
+FIXED_COLUMNS = 40  # what a row of the table needs besides its two machine names
 ROUTINE_RULES = ("next", "budget", "quorum")
-"""IDs of the rules that every rollout in enforce mode logs.
+"""The rules that every rollout in enforce mode logs. The summary omits them, because its table shows their effect."""
+_OVERLAP_RULE = "G3"  # tolerates a brief overlap of two control-plane replacements
 
-The `rehearse` summary omits them, because its table already shows their effect.
-"""
-_OVERLAP_RULE = "G3"
-"""The ID of the rule that tolerates a brief overlap of two control-plane replacements."""
+_READY_AT_WIDTH = len("shutting down")  # the column also shows a server's state, of which this is the longest
+_LOG_LINE_INDENT = len("  0:00  ")  # aligns the continuation of a log line with the text after its time
 
-_READY_AT_WIDTH = len("shutting down")
-"""The READY AT column also shows a server's state, of which this is the longest."""
-_LOG_LINE_INDENT = len("  0:00  ")
-"""Aligns the continuation of a log line with the text after its time."""
-
-StyledLine = tuple[str, str]
-"""A line, and its style on a terminal."""
+StyledLine = tuple[str, str]  # a line, and its style on a terminal
 _NO_STYLE = ""
 _BLANK_LINE = ("", _NO_STYLE)
 
@@ -64,6 +54,9 @@ def print_rehearsal(
         _print_log(rehearsal, console)
     else:
         _print_table(rehearsal, console)
+
+
+# The log view
 
 
 def format_timeline(rehearsal: Rehearsal) -> str:
@@ -94,17 +87,6 @@ def _format_footer(rehearsal: Rehearsal) -> str:
     )
 
 
-def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
-    """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
-    from rich.console import Console
-
-    console = console or Console(highlight=False)
-    if console.file.isatty() and not console.is_dumb_terminal:
-        animate_summary(rehearsal, console)
-    else:
-        console.file.write(render_summary(rehearsal))
-
-
 def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
     """Print every log line, in colour on a terminal and as plain text elsewhere."""
     from rich.console import Console
@@ -130,6 +112,9 @@ def _line_style(line: Line) -> str:
     return "yellow" if line.event else ""
 
 
+# The default view
+
+
 class SummaryRow(NamedTuple):
     """A row of the table: its cells from left to right, and its style on a terminal."""
 
@@ -145,6 +130,17 @@ class SummaryRow(NamedTuple):
 HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
 
+def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
+    """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
+    from rich.console import Console
+
+    console = console or Console(highlight=False)
+    if console.file.isatty() and not console.is_dumb_terminal:
+        animate_summary(rehearsal, console)
+    else:
+        console.file.write(render_summary(rehearsal))
+
+
 def render_summary(rehearsal: Rehearsal) -> str:
     """Return the `rehearse` summary (title, machine table and result) as plain text, for non-terminal output."""
     lines = (
@@ -156,10 +152,7 @@ def render_summary(rehearsal: Rehearsal) -> str:
 
 
 def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = MAX_ANIMATION_SECONDS) -> None:
-    """Animate the table of machine replacements on a terminal, then print the simulated run's result.
-
-    `longest` limits the duration of the animation, in seconds.
-    """
+    """Animate the table on a terminal for at most `longest` seconds, then print the run's result."""
     # Imported here because plain-text output does not need rich.
     from rich.live import Live
     from rich.text import Text
@@ -259,10 +252,7 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
-    """Yield the first log line about each rule that the simulated run reported.
-
-    In enforce mode, skip the rules that every rollout logs.
-    """
+    """Yield the first log line about each rule that the simulated run reported."""
     rules_seen = set(ROUTINE_RULES if rehearsal.enforce else ())
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
@@ -296,11 +286,9 @@ def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled
 
 
 def format_hours_minutes(seconds: float) -> str:
-    """Format seconds as H:MM."""
     hours, minutes = divmod(int(seconds) // 60, 60)
     return f"{hours}:{minutes:02}"
 
 
 def format_seconds(seconds: float) -> str:
-    """Format a duration in seconds if it is under 100 s, otherwise in minutes."""
     return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"

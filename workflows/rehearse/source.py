@@ -28,14 +28,16 @@ from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.simulator.state import SIMULATED_PROVIDERS
 from workflows.live.progress import PoolTimings, Source
-from workflows.rehearse import blueprint as snapshots
 from workflows.rehearse.blueprint import (
+    BadSnapshot,
     Blueprint,
     Pool,
     blueprint_from_site,
     default_run_parameters,
+    read_snapshot,
     unique_pool_name,
     version_or_default,
+    write_snapshot,
 )
 from workflows.rehearse.own import EXAMPLE_CLUSTER, Settings, commit_play
 from workflows.rehearse.play import PreparedRun
@@ -53,8 +55,7 @@ FROM_CLUSTER_HINT = "Next: add --from-cluster"
 _DEFAULT_MAX_SURGE = 1
 _DEFAULT_MAX_UNAVAILABLE = 0
 
-MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)
-"""The shortest measured deletion of a control-plane machine that is plausible."""
+MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)  # of a control-plane machine
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +63,6 @@ class ClusterSource:
     """The command-line options that select the cluster to rehearse."""
 
     options: ClusterOptions
-    """The options that all commands share: the config file, the kubeconfig and the run parameters."""
     from_cluster: bool
     snapshot_path: Path | None
 
@@ -73,10 +73,7 @@ class ClusterSource:
 
     @property
     def command_line_flags(self) -> list[str]:
-        """The command-line flags that chose the cluster to simulate, such as `--snapshot FILE`.
-
-        They are printed in the command that repeats the simulation.
-        """
+        """The flags that chose the cluster, such as `--snapshot FILE`, for the command that repeats the simulation."""
         values = {
             "--site": self.options.site,
             "--snapshot": self.snapshot_path,
@@ -106,8 +103,8 @@ class ClusterSource:
             message = "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
             raise CommandError(Exit.USAGE, message)
         try:
-            blueprint = snapshots.load(path)
-        except snapshots.BadSnapshot as error:
+            blueprint = read_snapshot(path)
+        except BadSnapshot as error:
             message = f"{error}. Next: fix it, or create a new one with --from-cluster --save"
             raise CommandError(Exit.USAGE, message) from error
 
@@ -128,8 +125,6 @@ class ClusterSource:
                 if values is None:
                     values = self._parameters_from_config(target)
                 return _read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
-            except NothingToRehearseError as error:
-                raise CommandError(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
                 raise CommandError(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error
 
@@ -211,8 +206,8 @@ def _load_blueprint(source: ClusterSource) -> Blueprint:
 
 def _save_snapshot(blueprint: Blueprint, path: Path) -> None:
     try:
-        snapshots.save(blueprint, path)
-    except snapshots.BadSnapshot as error:
+        write_snapshot(blueprint, path)
+    except BadSnapshot as error:
         raise CommandError(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
     except OSError as error:
         raise CommandError(Exit.REFUSED, f"{path}: cannot be written ({error.strerror})") from error
@@ -220,18 +215,13 @@ def _save_snapshot(blueprint: Blueprint, path: Path) -> None:
     print_message(f"saved {blueprint.cluster} to {path}, without secrets. Next: {next_command}")
 
 
-class NothingToRehearseError(Exception):
-    """The cluster has no supported control plane. The message gives the reason."""
+# The live cluster
 
 
 def _read_blueprint(
     cluster: ManagementCluster, clock: Clock, target: Parameters, run_parameters: dict[str, str]
 ) -> Blueprint:
-    """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
-
-    `target` selects the Cluster, and `run_parameters` holds the parameters for the simulated run, as text by name.
-    Raises NothingToRehearseError or an error from guards.kube.errors.
-    """
+    """Read the pools and the measured timings of the Cluster that `target` selects. Raises CommandError, KubeError."""
     whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, whole_cluster).poll()
     selector = f"{CLUSTER_LABEL}={target.cluster_name}"
@@ -240,7 +230,7 @@ def _read_blueprint(
     control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
     if not control_planes:
         reason = snapshot.control_plane_kind_error or "no control plane"
-        raise NothingToRehearseError(f"Cluster {target.cluster_name}: {reason}")
+        raise CommandError(Exit.REFUSED, f"Cluster {target.cluster_name}: {reason}. Next: kubectl get {CLUSTERS} -A")
     (control_plane,) = control_planes
 
     workers = []
@@ -291,9 +281,7 @@ def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    if measured is None:
-        return None
-    if live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
+    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
         return None
     return measured
 

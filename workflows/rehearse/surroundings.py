@@ -19,8 +19,7 @@ class HookAttempt:
     """The outcome of one pod of a hook."""
 
     result: str = ""
-    failure_message: str = ""
-    """Argo's message for the pod. Empty if it succeeded."""
+    failure_message: str = ""  # Argo's message for the pod; empty if it succeeded
 
 
 class SimulatedEnvironment:
@@ -29,8 +28,7 @@ class SimulatedEnvironment:
     Hooks succeed without being executed, and health checks pass unless a simulated volume is rebuilding.
     """
 
-    approval_delay: timedelta | None = timedelta(minutes=5)
-    """How long the simulated operator takes to approve, or None if nobody approves."""
+    approval_delay: timedelta | None = timedelta(minutes=5)  # None if nobody approves
 
     def __init__(self, world: Simulation) -> None:
         self.world = world

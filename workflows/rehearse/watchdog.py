@@ -17,12 +17,10 @@ from workflows.rehearse.surroundings import SimulatedEnvironment
 
 STANDSTILL_MARGIN = timedelta(minutes=30)
 """How long a run may stand still beyond its own timers, which covers the back-off of Cluster API's controllers."""
-MAX_IDLE_SUSPENSIONS = 20
-"""How often a run may be suspended while no machine changes."""
+MAX_IDLE_SUSPENSIONS = 20  # how often a run may be suspended while no machine changes
 CHECK_INTERVAL_SECONDS = 60
 
-MachineStates = list[tuple[str, bool]]
-"""The name of each machine, and whether it is in service."""
+MachineStates = list[tuple[str, bool]]  # the name of each machine, and whether it is in service
 
 
 class RunHeld(BaseException):

@@ -44,8 +44,7 @@ from guards.shared.messages import sentences
 from guards.simulator.stored import StoredObject
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
-from workflows.rehearse.journals import OutputJournal, TranscriptJournal
-from workflows.rehearse.monitors import start_check_monitor, start_workload_monitor
+from workflows.rehearse.pods import OutputJournal, TranscriptJournal, start_check_monitor, start_workload_monitor
 from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.rounds import Process, SimulatedRounds, node_parameters
 from workflows.rehearse.surroundings import SimulatedEnvironment
@@ -78,12 +77,9 @@ class SimulatedWorkflow(SimulatedRounds):
         self.parameters = parameters
         self.nodes = _SharedNodes()
         self.log_lines: list[Line] = []
-        self.decision = ""
-        """The decision of the first preflight."""
-        self.is_held = False
-        """Whether the run would wait forever."""
-        self.was_approved = False
-        """Whether the simulated person has given an approval."""
+        self.decision = ""  # of the first preflight
+        self.is_held = False  # the run would wait forever
+        self.was_approved = False  # by the simulated person
         self._surroundings = surroundings
         self._root = {"name": parameters.workflow_name, "id": ""}
         self._journal = TranscriptJournal(self.cluster.now(), self.log_lines, "")
@@ -193,10 +189,10 @@ class SimulatedWorkflow(SimulatedRounds):
         """
         self._watchdog.count_suspension(wait)
         group = self._add_node(parent, WAIT_STEP, kind="Steps", template=WAITING_TEMPLATE, step_index=_WAIT_INDEX)
-        is_for_window = wait.until is not None
-        result = (
-            self._wait_for_window(group, wait, resume_in) if is_for_window else self._wait_for_approval(group, wait)
-        )
+        if wait.until is not None:
+            result = self._wait_for_window(group, wait, resume_in)
+        else:
+            result = self._wait_for_approval(group, wait)
         self._end_node(group, ok=True)
         return result
 
@@ -303,10 +299,7 @@ class SimulatedWorkflow(SimulatedRounds):
     def _run_hook(
         self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
     ) -> Process[str | None]:
-        """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails.
-
-        Each yielded number is a pause in simulated seconds, by which the caller advances the clock.
-        """
+        """Try the hook until it succeeds or has no retry left. Return its result, or None if it fails."""
         for retry in range(self._surroundings.hook_retry_limit(phase, name) + 1):
             if retry > 0:
                 yield min(_FIRST_BACKOFF_SECONDS * 2 ** (retry - 1), _MAX_BACKOFF_SECONDS)

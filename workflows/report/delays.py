@@ -23,22 +23,17 @@ from guards.shared.messages.rules import GATE_RULES, PRECONDITION_RULES
 from guards.shared.messages.text import split_clauses
 from workflows.report.record import Delay, Slot
 
-MIN_DELAY = timedelta(minutes=1)
-"""A shorter delay is the ordinary overhead of polls and pods."""
-MIN_FINAL_DELAY = timedelta(minutes=2)
-"""The threshold for a run's last delay. It is higher, because that delay includes the final stability period."""
-PROGRESS_RULES = ("next", "permit")
-"""The rules that announce that nothing holds the next machine any more."""
+MIN_DELAY = timedelta(minutes=1)  # a shorter delay is the ordinary overhead of polls and pods
+MIN_FINAL_DELAY = timedelta(minutes=2)  # higher, because a run's last delay includes the final stability period
+PROGRESS_RULES = ("next", "permit")  # they announce that nothing holds the next machine any more
 TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other delay, so they explain the least."""
-UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
-"""The rules that report a permit which Cluster API has not used yet."""
+UNUSED_PERMIT_RULES = ("back-off", "unused-permit")  # they report a permit which Cluster API has not used yet
 HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
 """The rules that name a specific cause for a delay. G4 reports an unreliable view of the cluster."""
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
-Period = tuple[datetime, datetime]
-"""A start and an end."""
+Period = tuple[datetime, datetime]  # a start and an end
 
 
 class _Reason(NamedTuple):

@@ -10,11 +10,9 @@ from workflows.report import summary
 from workflows.report.record import Report, Slot
 
 SPECIAL_CHARACTERS = re.compile(r"([\\`*_\[\]<>|#])")
-"""The characters that must be escaped in Markdown."""
 
 
 def render_markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
-    """Yield the lines of the report."""
     cluster = f"{_escape(report.namespace)}/{_escape(report.cluster)}"
     yield f"## {cluster}: {summary.outcome_symbol(report)} {summary.format_outcome(report)}"
     for block in _blocks(report, everything=everything):

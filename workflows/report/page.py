@@ -21,13 +21,9 @@ from workflows.report.record import Line, Mark, Report, Slot, Span
 from workflows.report.style import STYLE
 from workflows.report.summary import DelayGroup
 
-CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'unsafe-inline'"
-"""The page's Content-Security-Policy, which stops the browser from running or loading anything."""
-
-TICK_INTERVAL_MINUTES = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)
-"""Candidate intervals between axis ticks, in minutes. Longer runs get whole days."""
-MAX_TICKS = 6
-"""As many labels as fit side by side on a phone."""
+CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'unsafe-inline'"  # the browser may run or load nothing
+TICK_INTERVAL_MINUTES = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)  # longer runs get whole days
+MAX_TICKS = 6  # as many labels as fit side by side on a phone
 MINUTES_PER_DAY = 1440
 CSS_CLASSES = {
     MachineState.READY: "ready",
@@ -80,12 +76,8 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
         if advice.commands:
             yield _render_commands(advice.commands)
 
-    key_figures = "".join(_render_key_figure(name, value) for name, value in _key_figures(report))
-    yield f'<dl class="facts">{key_figures}</dl>'
-
-
-def _render_key_figure(name: str, value: str) -> str:
-    return f"<div><dt>{escape(name)}</dt><dd>{escape(value)}</dd></div>"
+    figures = [f"<div><dt>{escape(name)}</dt><dd>{escape(value)}</dd></div>" for name, value in _key_figures(report)]
+    yield f'<dl class="facts">{"".join(figures)}</dl>'
 
 
 def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
@@ -236,14 +228,10 @@ def _render_legend(slots: Sequence[Slot], delay_groups: Sequence[DelayGroup]) ->
     entries = []
     for state, css_class in CSS_CLASSES.items():
         if state in drawn_states:
-            entries.append(_render_legend_entry(css_class, str(state)))
+            entries.append(f'<span><i class="{css_class}"></i>{state}</span>')
     if delay_groups:
-        entries.append(_render_legend_entry("waiting", "no machine is being replaced"))
+        entries.append('<span><i class="waiting"></i>no machine is being replaced</span>')
     return "".join(entries) + "<span>Times are UTC</span>"
-
-
-def _render_legend_entry(css_class: str, label: str) -> str:
-    return f'<span><i class="{css_class}"></i>{label}</span>'
 
 
 def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelta, problem: str = "") -> str:
@@ -265,10 +253,7 @@ def _describe_problem(report: Report, slot: Slot) -> str:
 
 
 def _lane_label(slot: Slot) -> str:
-    """Return a lane's label, "OLD MACHINE → SUFFIX".
-
-    The new machine appears only by its suffix, because it shares the old one's prefix.
-    """
+    """Return "OLD MACHINE → SUFFIX". The new machine appears only by its suffix, because it shares the prefix."""
     old_name = slot.original_machine
     if not old_name or old_name == slot.latest_machine:
         return slot.latest_machine

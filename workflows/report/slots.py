@@ -31,16 +31,14 @@ from guards.core.model import Machine, Ready
 from workflows.report.record import Slot, Span
 
 VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
-_SHARED_SCOPE = "cluster"
-"""The scope in a run of an earlier release, in which the control plane and the workers shared one budget."""
+_SHARED_SCOPE = "cluster"  # in a run of an earlier release, the control plane and the workers shared one budget
 
 
 def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:
     """Return a timeline for each replica whose machine was replaced or unavailable during the run.
 
-    A replica is one place in a pool, filled first by an old machine and then by its replacement. Control-plane replicas
-    come before workers, each in the order of their first event. `present` holds the Machines that exist now. Their
-    timestamps are used where events were lost.
+    Control-plane replicas come before workers, each in the order of their first event. `present` holds the Machines
+    that exist now.
     """
     replicas = _Replicas()
     for event in _restore_ready_events(events, ended_at, present):
@@ -66,14 +64,9 @@ class _Replica:
     """The history of one replica, while the events are being applied."""
 
     scope: str
-    pool: str | None
-    """None if the event did not name the pool. A new machine of any pool can then fill the replica."""
+    pool: str | None  # None if the event did not name it, so that a new machine of any pool can fill the replica
     changes: list[_Change] = field(default_factory=list)
-    overflowed_at: datetime | None = None
-    """The time at which the run's event log overflowed, which left this replica's state unknown.
-
-    None if no events were dropped, or if a later event shows the state again.
-    """
+    overflowed_at: datetime | None = None  # when the event log overflowed, unless a later event shows the state again
 
     @property
     def state(self) -> MachineState:
@@ -142,7 +135,6 @@ class _Replicas:
         self._by_machine: dict[str, _Replica] = {}
 
     def apply(self, event: Event) -> None:
-        """Update the replicas that this event concerns. Other kinds of event are ignored."""
         if isinstance(event, MachineChanged):
             self._apply_change(event)
         elif isinstance(event, MachineWaiting):
@@ -176,7 +168,6 @@ class _Replicas:
             replica.enter_state(at, state, replica.machine)
 
     def _apply_change(self, event: MachineChanged) -> None:
-        """Record a machine's new state in its replica."""
         ready_at = event.ready
         replica = self._by_machine.get(event.machine)
         if replica is None:

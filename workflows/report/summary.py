@@ -33,11 +33,9 @@ from workflows.report.record import Delay, Mark, Report, Slot
 
 TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
 MAX_MESSAGE_CHARS = 2_000
-"""The length at which a message is truncated."""
 _MAX_DELAY_REASON_CHARS = 300
 _MAX_TABLE_REASON_CHARS = 50
-_REMEDIATION_RULE = "act"
-"""The rule of the events that report a reboot or a deletion by the run."""
+_REMEDIATION_RULE = "act"  # reports a reboot or a deletion by the run
 NOTABLE_RULES = (_REMEDIATION_RULE, "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
 

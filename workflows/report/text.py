@@ -17,14 +17,10 @@ from workflows.report.record import Mark, Report, Slot
 from workflows.terminal.layout import format_table_rows, wrap_text
 
 MAX_WIDTH = 100
-"""Maximum width of wrapped text, in columns."""
-BASE_LINE_BUDGET = 24
-"""The number of lines that a report may take, besides one for each machine."""
-_MIN_MACHINE_LINES = 6
-"""The line budget always allows for this many machines, even if the report has fewer."""
+BASE_LINE_BUDGET = 24  # besides one line for each machine
+_MIN_MACHINE_LINES = 6  # the budget always allows for this many machines, even if the report has fewer
 _INDENT = "  "
-_EVENT_INDENT = " " * len("12:34  ")
-"""Aligns the later lines of an event with the text after its time."""
+_EVENT_INDENT = " " * len("12:34  ")  # aligns the later lines of an event with the text after its time
 
 
 def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:

@@ -17,9 +17,7 @@ from workflows.live.situation import Situation
 from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, build_advice
 
 COMMAND_INDENT = "      "
-"""The indentation of a command."""
-OTHERWISE_HEADING = "Otherwise:"
-"""The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
+OTHERWISE_HEADING = "Otherwise:"  # for the remedies that lose nothing, after one that finishes a revert
 _HEADING_BY_RISK = {
     Risk.NOTHING: "What to do:",
     Risk.SAFEGUARDS: "If you accept skipping a safeguard:",
@@ -29,11 +27,8 @@ _HEADING_BY_RISK = {
 
 
 class Explanation(NamedTuple):
-    """The output of `explain` as text."""
-
     text: str
-    commands: tuple[str, ...]
-    """The commands in `text`, in order."""
+    commands: tuple[str, ...]  # those in `text`, in order
 
 
 def explain_situation(situation: Situation) -> Explanation:

@@ -15,7 +15,6 @@ from workflows.live.hook_log import HookLog, format_hook_log
 from workflows.status.advice_text import OTHERWISE_HEADING, format_section, remedy_lines, revert_lines
 
 MAX_LINE_LENGTH = 2_000
-"""The most characters of one line about a cause."""
 
 
 def format_run_failure(result: Result, log: HookLog | None, explain_command: str) -> list[str]:

@@ -40,16 +40,10 @@ from workflows.status.rollout_state import (
 )
 
 MAX_HEADLINE_LENGTH = 110
-"""The maximum number of characters in the first line."""
-MAX_DETAIL_LENGTH = 200
-"""The maximum number of characters in a line of details. `status` shows whole messages."""
-MAX_SENTENCE_LENGTH = 1000
-"""The maximum number of characters in a sentence before it is shortened or broken into lines."""
-_RULE_TAG_WIDTH = 25
-"""The characters that a line of details keeps free for a rule's ID, such as ` [budget]`."""
-_UNREACHABLE_RULE = "G4"
-"""The ID of the rule about a workload cluster that Cluster API cannot reach."""
-
+MAX_DETAIL_LENGTH = 200  # `status` shows whole messages
+MAX_SENTENCE_LENGTH = 1000  # before a sentence is shortened or broken into lines
+_RULE_TAG_WIDTH = 25  # kept free in a line of details for a rule's ID, such as ` [budget]`
+_UNREACHABLE_RULE = "G4"  # Cluster API cannot reach the workload cluster
 _MAX_MACHINES_TO_INSPECT = 3
 
 
@@ -70,8 +64,7 @@ class _Draft(NamedTuple):
 
     headline: str
     remedies: list[Remedy]
-    problems: list[Insight]
-    """The problems that supply the actions to avoid."""
+    problems: list[Insight]  # they supply the actions to avoid
     details: list[str]
 
 
@@ -164,16 +157,12 @@ def _remedies_of(notices: Iterable[Insight]) -> Iterator[Remedy]:
         yield from notice.remedies
 
 
-def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Remedy]:
-    """Return the notices' remedies, except running `explain` itself. Add something to inspect if they have nothing."""
-    remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
-    if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
-        remedies += _inspection_remedies(situation, _errors_and_warnings(notices))
-    return remedies
-
-
 def _without_headline(details: Iterable[str], headline: str) -> list[str]:
     return [line for line in details if _normalize(line) != _normalize(headline)]
+
+
+def _normalize(text: str) -> str:
+    return text.rstrip(".").lower()
 
 
 def _headline(worst: Insight) -> str:
@@ -213,11 +202,8 @@ def _remedy_key(remedy: Remedy) -> object:
     """Return a value that is equal for two remedies that ask the operator to do the same."""
     if remedy.ends_with_a_run:
         # The run and the CLI may give the same `submit` different flags, so the last command is ignored.
-        earlier_steps = remedy.first
-        return earlier_steps, remedy.text
-    if remedy.commands:
-        return remedy.commands
-    return remedy
+        return remedy.first, remedy.text
+    return remedy.commands or remedy
 
 
 def _details_of(notice: Insight) -> list[str]:
@@ -241,8 +227,12 @@ def _details_of(notice: Insight) -> list[str]:
     return lines
 
 
-def _normalize(text: str) -> str:
-    return text.rstrip(".").lower()
+def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Remedy]:
+    """Return the notices' remedies, except running `explain` itself. Add something to inspect if they have nothing."""
+    remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
+    if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
+        remedies += _inspection_remedies(situation, _errors_and_warnings(notices))
+    return remedies
 
 
 def _inspection_remedies(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:

@@ -46,8 +46,7 @@ class _Wait:
 
     entry: LogEntry
     grace: timedelta
-    is_grace_running: bool = True
-    """Whether its grace period is running. For an informational notice, it runs only between replacements."""
+    is_grace_running: bool = True  # for an informational notice, it runs only between replacements
 
 
 @dataclass
@@ -55,16 +54,11 @@ class ProgressLog:
     """Turns successive statuses into entries. It prints nothing about the run's end, which the caller does."""
 
     _run_name: str = ""
-    _has_counted: bool = False
-    """Whether the outdated machines of that run have been logged."""
-    _phase_by_machine: dict[str, Phase] | None = None
-    """The phase of each machine at the previous poll, by name. None before the first poll."""
-    _awaited_machine_names: set[str] = field(default_factory=set)
-    """The machines that are new or being updated, and not up to date yet."""
-    _grace_started_at: dict[object, datetime] = field(default_factory=dict)
-    """When the grace period of each current wait began."""
-    _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)
-    """When each wait that has been printed was last seen."""
+    _has_counted: bool = False  # the outdated machines of that run have been logged
+    _phase_by_machine: dict[str, Phase] | None = None  # at the previous poll; None before the first
+    _awaited_machine_names: set[str] = field(default_factory=set)  # new or being updated, and not up to date yet
+    _grace_started_at: dict[object, datetime] = field(default_factory=dict)  # for each current wait
+    _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)  # for each wait that has been printed
 
     def new_entries(self, status: Status) -> list[LogEntry]:
         """Return what is new in this status."""

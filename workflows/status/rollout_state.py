@@ -29,11 +29,8 @@ from workflows.live.replacements import describe_machine_state, describe_replace
 from workflows.live.run import Run
 from workflows.live.situation import Situation
 
-_MAX_MUTEX_HOLDER_LENGTH = 320
-"""Enough for a Workflow's namespace (63 characters) and name (253)."""
-
-_MAX_MACHINE_GROUPS = 5
-"""How many groups of machines with the same state are described. The other machines are only named."""
+_MAX_MUTEX_HOLDER_LENGTH = 320  # enough for a Workflow's namespace (63 characters) and name (253)
+_MAX_MACHINE_GROUPS = 5  # of machines with the same state; the other machines are only named
 _MAX_CLAUSES_PER_GROUP = 5
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
+from functools import partial
 from typing import TYPE_CHECKING
 
 from guards.core.verdict import Result
@@ -31,133 +32,11 @@ if TYPE_CHECKING:
     from rich.live import Live
     from rich.text import Text
 
-PIPE_WIDTH_COLUMNS = 100
-"""Output width in columns when there is no terminal."""
+PIPE_WIDTH_COLUMNS = 100  # when there is no terminal
 _COMMAND_INDENT = " " * len("00:00:00   ")
-
-MAX_POLL_INTERVAL = timedelta(seconds=10)
-"""Longest time between two polls. A watch event triggers one earlier."""
+MAX_POLL_INTERVAL = timedelta(seconds=10)  # a watch event triggers a poll earlier
 _MAX_SUBJECT_LENGTH = 300
 _MAX_STATE_LENGTH = 1_000
-
-
-def print_status(status: "Status", console: "Console", *, wide: bool = False) -> None:
-    """Print the status once."""
-    lines = render_status(status, _output_width(console), wide=wide)
-    console.print(_rich_text(lines), soft_wrap=True)
-
-
-def show_lines(render: "Callable[[int], Iterable[StyledLine]]", console: "Console") -> None:
-    """Print the styled lines that `render` returns for the console's width."""
-    lines = render(_output_width(console))
-    console.print(_rich_text(lines), soft_wrap=True)
-
-
-@contextmanager
-def status_display(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Status], None]]":
-    """Yield a function that shows each new status: redrawn on a terminal, otherwise as a log.
-
-    The log has the machines and the waits that last, or with `wide` every change.
-    """
-    if _can_redraw(console):
-        from rich.live import Live
-
-        with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
-            yield _LiveScreen(console, live, wide).redraw
-    elif wide:
-        yield _ChangePrinter(console).print_text
-    else:
-        yield _ProgressPrinter(console).print_entries
-
-
-def make_json_printer(console: "Console") -> "Callable[[Status], None]":
-    """Return a function that prints the status as one line of JSON, the first time and after each change."""
-    return _ChangePrinter(console).print_json
-
-
-class _LiveScreen:
-    def __init__(self, console: "Console", live: "Live", wide: bool) -> None:
-        self._console = console
-        self._live = live
-        self._wide = wide
-
-    def redraw(self, status: "Status") -> None:
-        lines = _live_lines(_adapt_for_watch(status), self._wide, _output_width(self._console))
-        self._live.update(_rich_text(lines), refresh=True)
-
-
-class _ProgressPrinter:
-    def __init__(self, console: "Console") -> None:
-        self._console = console
-        self._log = ProgressLog()
-
-    def print_entries(self, status: "Status") -> None:
-        status = _adapt_for_watch(status)
-        for entry in self._log.new_entries(status):
-            lines = [_with_timestamp(status, entry.text)]
-            for command in entry.commands:
-                lines.append(_COMMAND_INDENT + with_invoked_name(printable(command, UNLIMITED)))
-            print(*lines, sep="\n", file=self._console.file, flush=True)
-
-
-class _ChangePrinter:
-    """Prints the first status, and each one that differs from the one before."""
-
-    def __init__(self, console: "Console") -> None:
-        self._console = console
-        self._previous: Status | None = None
-
-    def print_text(self, status: "Status") -> None:
-        status = _adapt_for_watch(status)
-        changes = list(describe_changes(self._previous, status))
-        if changes or self._previous is None:
-            self._write([_with_timestamp(status, change) for change in changes])
-        self._previous = status
-
-    def print_json(self, status: "Status") -> None:
-        changes = list(describe_changes(self._previous, status))
-        if changes or self._previous is None:
-            self._write([status.model_dump_json(by_alias=True)])
-        self._previous = status
-
-    def _write(self, lines: list[str]) -> None:
-        self._console.file.write("".join(f"{line}\n" for line in lines))
-        self._console.file.flush()
-
-
-def _adapt_for_watch(status: "Status") -> "Status":
-    notices = tuple(adapt_notice_for_watch(notice) for notice in status.insights)
-    return status.model_copy(update={"insights": notices})
-
-
-def _with_timestamp(status: "Status", line: str) -> str:
-    return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
-
-
-def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[StyledLine]:
-    """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
-
-    The live display cuts off lines that are wider than the terminal, which would make a command unusable.
-    """
-    for line, style in render_status(status, width, wide=wide):
-        text = wrap_command(line, width) if style == COMMAND_STYLE else line
-        yield text, style
-
-
-def _can_redraw(console: "Console") -> bool:
-    """Return whether the output is a real terminal that supports redrawing. FORCE_COLOR does not affect this."""
-    return console.file.isatty() and not console.is_dumb_terminal
-
-
-def _output_width(console: "Console") -> int:
-    return console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
-
-
-def _rich_text(lines: Iterable[StyledLine]) -> "Text":
-    from rich.text import Text
-
-    texts = [Text(with_invoked_name(line), style) for line, style in lines]
-    return Text("\n", overflow="fold").join(texts)
 
 
 def follow_run(
@@ -215,11 +94,115 @@ def _is_workflow_deleted(reader: SituationReader) -> bool:
     return False
 
 
-def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
-    """Yield one line for each change since the previous poll.
+def print_status(status: Status, console: "Console", *, wide: bool = False) -> None:
+    lines = render_status(status, _output_width(console), wide=wide)
+    console.print(_rich_text(lines), soft_wrap=True)
 
-    At the first poll, yield everything except up-to-date machines.
+
+def show_lines(render: Callable[[int], Iterable[StyledLine]], console: "Console") -> None:
+    """Print the styled lines that `render` returns for the console's width."""
+    lines = render(_output_width(console))
+    console.print(_rich_text(lines), soft_wrap=True)
+
+
+@contextmanager
+def status_display(console: "Console", *, wide: bool = False) -> Iterator[Callable[[Status], None]]:
+    """Yield a function that shows each new status: redrawn on a terminal, otherwise as a log.
+
+    The log has the machines and the waits that last, or with `wide` every change.
     """
+    if _can_redraw(console):
+        from rich.live import Live
+
+        with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
+            yield partial(_redraw, console, live, wide)
+    elif wide:
+        yield _ChangePrinter(console).print_text
+    else:
+        yield partial(_print_progress, console, ProgressLog())
+
+
+def make_json_printer(console: "Console") -> Callable[[Status], None]:
+    """Return a function that prints the status as one line of JSON, the first time and after each change."""
+    return _ChangePrinter(console).print_json
+
+
+def _redraw(console: "Console", live: "Live", wide: bool, status: Status) -> None:
+    lines = _live_lines(_adapt_for_watch(status), wide, _output_width(console))
+    live.update(_rich_text(lines), refresh=True)
+
+
+def _print_progress(console: "Console", log: ProgressLog, status: Status) -> None:
+    status = _adapt_for_watch(status)
+    for entry in log.new_entries(status):
+        lines = [_with_timestamp(status, entry.text)]
+        for command in entry.commands:
+            lines.append(_COMMAND_INDENT + with_invoked_name(printable(command, UNLIMITED)))
+        print(*lines, sep="\n", file=console.file, flush=True)
+
+
+class _ChangePrinter:
+    """Prints the first status, and each one that differs from the one before."""
+
+    def __init__(self, console: "Console") -> None:
+        self._console = console
+        self._previous: Status | None = None
+
+    def print_text(self, status: Status) -> None:
+        status = _adapt_for_watch(status)
+        changes = list(describe_changes(self._previous, status))
+        if changes or self._previous is None:
+            self._write([_with_timestamp(status, change) for change in changes])
+        self._previous = status
+
+    def print_json(self, status: Status) -> None:
+        changes = list(describe_changes(self._previous, status))
+        if changes or self._previous is None:
+            self._write([status.model_dump_json(by_alias=True)])
+        self._previous = status
+
+    def _write(self, lines: list[str]) -> None:
+        self._console.file.write("".join(f"{line}\n" for line in lines))
+        self._console.file.flush()
+
+
+def _adapt_for_watch(status: Status) -> Status:
+    notices = tuple(adapt_notice_for_watch(notice) for notice in status.insights)
+    return status.model_copy(update={"insights": notices})
+
+
+def _with_timestamp(status: Status, line: str) -> str:
+    return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
+
+
+def _live_lines(status: Status, wide: bool, width: int) -> Iterator[StyledLine]:
+    """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
+
+    The live display cuts off lines that are wider than the terminal, which would make a command unusable.
+    """
+    for line, style in render_status(status, width, wide=wide):
+        text = wrap_command(line, width) if style == COMMAND_STYLE else line
+        yield text, style
+
+
+def _can_redraw(console: "Console") -> bool:
+    """Return whether the output is a real terminal that supports redrawing. FORCE_COLOR does not affect this."""
+    return console.file.isatty() and not console.is_dumb_terminal
+
+
+def _output_width(console: "Console") -> int:
+    return console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
+
+
+def _rich_text(lines: Iterable[StyledLine]) -> "Text":
+    from rich.text import Text
+
+    texts = [Text(with_invoked_name(line), style) for line, style in lines]
+    return Text("\n", overflow="fold").join(texts)
+
+
+def describe_changes(before: Status | None, current: Status) -> Iterator[str]:
+    """Yield one line for each change since the previous poll. At the first, that is all but up-to-date machines."""
     if before:
         previous_states = dict(_subject_states(before))
     else:

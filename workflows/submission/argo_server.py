@@ -32,8 +32,7 @@ from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, Unauthen
 from guards.kube.ports import Object
 from workflows.terminal.problem import CommandError
 
-REQUEST_TIMEOUT_SECONDS = 30.0
-"""Seconds for one request, from name resolution to the last byte."""
+REQUEST_TIMEOUT_SECONDS = 30.0  # for one request, from name resolution to the last byte
 
 _URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*)?", re.ASCII)
 """Matches `http[s]://HOST[:PORT][/PATH]`, without credentials or a query. HOST may be an IPv6 address."""
@@ -165,10 +164,9 @@ class ArgoServer:
         # `requests` wraps an error several times, and the innermost exception has the useful message.
         while cause := outcome.__cause__ or outcome.__context__:
             outcome = cause
-        is_untrusted_certificate = "CERTIFICATE_VERIFY_FAILED" in str(outcome)
-        hint = (
-            "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if is_untrusted_certificate else _CHECK_ADDRESS_HINT
-        )
+        hint = _CHECK_ADDRESS_HINT
+        if "CERTIFICATE_VERIFY_FAILED" in str(outcome):
+            hint = "Set REQUESTS_CA_BUNDLE to the server's CA certificate"
         raise Unreachable(f"{action}: {self._redact(outcome)}. {hint}")
 
     def _redact(self, message: object) -> str:

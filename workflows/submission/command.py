@@ -57,10 +57,8 @@ class _Submission:
 
     target: Target
     workflow: "Object"
-    backend: "ArgoBackend | None" = None
-    """None for a client dry run."""
-    progress_client: "Client | None" = None
-    """The client with which `--watch` reads the rollout's progress."""
+    backend: "ArgoBackend | None" = None  # None for a client dry run
+    progress_client: "Client | None" = None  # with which `--watch` reads the rollout's progress
 
     def wait(self, max_wait: timedelta | None) -> tuple[Result, list[str]]:
         """Wait for the run. Return its result and, with `--watch`, any lines that describe a failure."""

@@ -31,8 +31,7 @@ class ClusterRun:
 
     target: Target
     state: ClusterRunState = ClusterRunState.NOT_STARTED
-    run_name: str = ""
-    """The name of the run's Workflow. Empty until it has been submitted."""
+    run_name: str = ""  # of the Workflow; empty until it has been submitted
     result: Result | None = None
 
     @property

@@ -25,8 +25,7 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
 APPLY_COMMAND = "kubectl apply -k overlay/management/argo-workflows"
-_CLUSTER_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")
-"""The labels that select the Workflows of one cluster."""
+_CLUSTER_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")  # they select the Workflows of one cluster
 
 
 class CreateUnconfirmed(CommandError):
@@ -53,8 +52,7 @@ def submit(client: ArgoBackend, target: Target, body: Object, *, dry_run: bool) 
 
     metadata = body["metadata"]
     labels = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
-    labelled_metadata = metadata | {"labels": labels}
-    body = body | {"metadata": labelled_metadata}
+    body = body | {"metadata": metadata | {"labels": labels}}
 
     try:
         return client.create(WORKFLOW, target.namespace, body, dry_run=dry_run)

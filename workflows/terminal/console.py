@@ -26,8 +26,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 
 
-MAX_LINE_CHARS = 8_192
-"""Maximum characters in one line on stderr. It equals the byte limit of a run's summary."""
+MAX_LINE_CHARS = 8_192  # of a line on stderr; equals the byte limit of a run's summary
 
 
 class OutputFormat(StrEnum):

@@ -8,8 +8,7 @@ from shutil import get_terminal_size
 from textwrap import wrap
 
 COLUMN_GAP = "  "
-MAX_OUTPUT_WIDTH = 120
-"""Maximum output width in columns. Longer lines are hard to read."""
+MAX_OUTPUT_WIDTH = 120  # longer lines are hard to read
 _CONFIG_LINE = re.compile(r"`- \{[^`]*\}`")
 """Matches a line of YAML that a message asks the user to paste, such as `- {kind: rook, disks: wiped}`."""
 
@@ -77,5 +76,4 @@ def _count_fitting_columns(widths_with_gap: list[int], width: int) -> int:
 
 
 def format_table(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:
-    """Return the lines of `format_table_rows` as one list."""
     return list(chain.from_iterable(format_table_rows(rows, width)))

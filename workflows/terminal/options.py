@@ -72,6 +72,7 @@ PullSecretsOption = Annotated[
     list[str] | None,
     typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
 ]
+HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 
 _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
@@ -84,8 +85,6 @@ _DEFAULT_DESCRIPTIONS = {
     "maxRemediations": f"{DEFAULT_REMEDIATIONS} if remediation is enabled, else 0",
 }
 
-HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
-
 
 @dataclass(frozen=True, slots=True)
 class ClusterOptions:
@@ -94,17 +93,16 @@ class ClusterOptions:
     `arguments` holds all the flags that set run parameters, such as `--cluster`. Every other field is one flag.
     """
 
-    arguments: dict[str, str]
-    """The run parameters that were set on the command line, as text by name."""
+    arguments: dict[str, str]  # those that were set on the command line, as text by name
     kubeconfig: KubeconfigOption = None
     context: ContextOption = None
     namespace: NamespaceOption = None
     site: SiteOption = None
 
-    def resolve_target(self) -> "Target":
+    def resolve_target(self) -> Target:
         return load_target(self.site, self.namespace, self.arguments)
 
-    def resolve_all_targets(self) -> list["Target"]:
+    def resolve_all_targets(self) -> list[Target]:
         """Return a Target for every cluster of the config file, in file order, for --all."""
         if self.arguments.keys() & {"clusterName", "clusterNamespace"}:
             raise CommandError(Exit.USAGE, "--all and a cluster were both given. Next: pass only one")
@@ -230,9 +228,8 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
             init_command = "capi-rollout init"
             if path != DEFAULT_SITE_FILE:
                 init_command += f" --site {shlex.quote(str(path))}"
-            raise CommandError(
-                Exit.USAGE, f"{error}. Next: {init_command}, or pass another file with --site FILE"
-            ) from error
+            message = f"{error}. Next: {init_command}, or pass another file with --site FILE"
+            raise CommandError(Exit.USAGE, message) from error
         if isinstance(error.__cause__, OSError | UnicodeDecodeError):
             raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
         raise CommandError(Exit.USAGE, str(error)) from error

@@ -1,4 +1,4 @@
-"""Time and memory limits for running `verify` on one repository, whose content may be malicious."""
+"""Time and memory limits for `verify` and `plan --git` on one repository, whose content may be malicious."""
 
 import signal
 import threading

@@ -1,4 +1,4 @@
-"""Quote values for the shell commands that `verify` suggests.
+"""Quote values for the shell commands that `verify` and `plan` suggest.
 
 Users paste these commands, and text from the verified repository may be malicious.
 """

@@ -7,8 +7,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any, TextIO
 
-SIGPIPE_EXIT_CODE = 141
-"""The exit code that a shell reports after SIGPIPE, when the reader (head, less) closed the pipe."""
+SIGPIPE_EXIT_CODE = 141  # what a shell reports when the reader (head, less) has closed the pipe
 
 
 class OutputWriteError(Exception):

@@ -30,21 +30,10 @@ class Target:
     parameters: Parameters
     arguments: dict[str, str]
     namespace: str
-    argo_instance_id: str | None = None
-    """The Argo controller instance ID from the config file.
-
-    None if it is unset, or if the runs use a namespace other than `argo.namespace`.
-    """
-    run_deadline: str = RUN_DEADLINE
-    """The maximum duration of a run.
-
-    Runs in `argo.namespace` use `argo.deadline` from the config file. Runs in any other namespace use the default,
-    RUN_DEADLINE.
-    """
-    unlisted_cluster_warning: str = ""
-    """A warning if the config file does not list the cluster, else empty."""
-    flag_warnings: tuple[str, ...] = ()
-    """A warning for each parameter in `arguments` that has no effect on this cluster's run."""
+    argo_instance_id: str | None = None  # None if it is unset, or if the runs are not in `argo.namespace`
+    run_deadline: str = RUN_DEADLINE  # `argo.deadline`, but only for runs in `argo.namespace`
+    unlisted_cluster_warning: str = ""  # set if the config file does not list the cluster
+    flag_warnings: tuple[str, ...] = ()  # for each of the `arguments` that has no effect on this cluster's run
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +65,8 @@ def build_target(
 
     if not namespace:
         namespace = site.argo.namespace if site else ARGO_NAMESPACE
-    _validate_run_namespace(namespace, hints)
+    # The parser requires a cluster, so it gets a placeholder.
+    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)  # validates the namespace
 
     unlisted_warning = _unlisted_cluster_warning(site, cluster_name)
     if site is None or namespace != site.argo.namespace:
@@ -98,11 +88,6 @@ def build_target(
         unlisted_cluster_warning=unlisted_warning,
         flag_warnings=flag_warnings,
     )
-
-
-def _validate_run_namespace(namespace: str, hints: ErrorHints) -> None:
-    """Validate the namespace as a run parameter. The parser requires a cluster, so it gets a placeholder."""
-    parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace}, hints)
 
 
 def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:
@@ -133,8 +118,7 @@ def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], 
     if "clusterNamespace" not in arguments and len(namespaces) > 1:
         hint = hints.ambiguous_cluster_hint.format(f"{namespaces[0]}/{name}")
         raise CommandError(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
-    defaults = {"clusterName": name, "clusterNamespace": namespaces[0]}
-    return defaults | arguments
+    return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
 
 
 def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
@@ -152,10 +136,8 @@ def split_cluster_argument(arguments: dict[str, str]) -> dict[str, str]:
         return arguments
     given_namespace = arguments.get("clusterNamespace", namespace)
     if given_namespace != namespace:
-        raise CommandError(
-            Exit.USAGE,
-            f"the cluster is {namespace}/{name}, but its namespace is {given_namespace}. Next: pass only one",
-        )
+        cause = f"the cluster is {namespace}/{name}, but its namespace is {given_namespace}"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: pass only one")
     return arguments | {"clusterName": name, "clusterNamespace": namespace}
 
 

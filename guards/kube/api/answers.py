@@ -1,7 +1,5 @@
 """Interpret the API server's responses. Only a document of exactly the expected kind is a success.
 
-An `action` describes the request at the start of an error message, as in `get machines default/cp-1`.
-
 An unexpected response raises `Unreachable`, as no response does, because neither tells anything about the object.
 """
 
@@ -23,8 +21,7 @@ from guards.kube.errors import (
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 
-TRANSIENT_STATUSES = frozenset({429, 500, 502, 503, 504})
-"""The HTTP statuses after which a read is retried."""
+TRANSIENT_STATUSES = frozenset({429, 500, 502, 503, 504})  # a read is retried after these
 
 _ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
     400: Invalid,
@@ -35,10 +32,8 @@ _ERRORS_BY_STATUS: dict[int, type[KubeError]] = {
     422: Invalid,
 }
 
-MAX_MESSAGE_CHARS = 600
-"""The maximum number of characters of the API server's message that an error keeps."""
-_MAX_DECODED_BYTES = 2000
-"""How much is decoded of an error that is not JSON, such as a proxy's HTML page."""
+MAX_MESSAGE_CHARS = 600  # of the API server's message that an error keeps
+_MAX_DECODED_BYTES = 2000  # of an error that is not JSON, such as a proxy's HTML page
 
 
 def require_success(response: Response, action: str) -> Response:

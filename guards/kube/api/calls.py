@@ -25,21 +25,12 @@ T = TypeVar("T")
 Body = Object | list[Object]
 """The body of a write. In a PATCH, a mapping is a merge patch and a list is a JSON patch."""
 
-MIN_SECRET_BYTES = 8
-"""The minimum length in bytes of a credential that is redacted.
-
-Real credentials are longer, and redacting a shorter string would also hide ordinary text.
-"""
+MIN_SECRET_BYTES = 8  # real credentials are longer, and redacting a shorter string would also hide ordinary text
 
 _USER_AGENT = "capi-rollout"
 
-MAX_RETRY_AFTER_SECONDS = 60.0
-"""The maximum Retry-After delay in seconds. A longer one is capped at this."""
-_MAX_DOUBLINGS = 30
-"""The maximum number of times that a retry delay doubles.
-
-The delay is capped far earlier, so this only avoids overflow.
-"""
+MAX_RETRY_AFTER_SECONDS = 60.0  # a longer Retry-After is capped at this
+_MAX_DOUBLINGS = 30  # only avoids overflow: a retry delay is capped far earlier
 
 
 class Deadline:
@@ -54,10 +45,7 @@ class Deadline:
 
 
 class RequestSender:
-    """Sends requests to one API server.
-
-    Each calling thread has its own connection. Once `stop_event` is set, nothing is sent.
-    """
+    """Sends requests to one API server, over one connection per thread. Once `stop_event` is set, nothing is sent."""
 
     def __init__(
         self,
@@ -74,8 +62,7 @@ class RequestSender:
         self._sleep = sleep
         self._per_thread = threading.local()
         self._transports: set[Transport] = set()
-        self._back_off_until = float("-inf")
-        """The time (`clock.monotonic`) until which the server has asked clients to back off with Retry-After."""
+        self._back_off_until = float("-inf")  # by `clock.monotonic`: the end of the server's Retry-After period
 
     def new_deadline(self) -> Deadline:
         """Start the time limit of one call. A paginated list shares one limit among all its requests."""
@@ -137,11 +124,8 @@ class RequestSender:
         raise answers.error_from_write(response, action, unknown_outcome)
 
     @contextmanager
-    def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """Send a GET and yield the response with an iterator over its body chunks.
-
-        The whole request times out after `seconds`.
-        """
+    def stream(self, path: str, *, seconds: float) -> Iterator[tuple[Response, Iterator[bytes]]]:
+        """Send a GET that times out after `seconds`, and yield the response with an iterator over its body chunks."""
         self._back_off(path, seconds)
         with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (response, chunks):
             self._record_retry_after(response)
@@ -166,10 +150,7 @@ class RequestSender:
         self._sleep(delay)
 
     def _back_off(self, action: str, max_seconds: float) -> None:
-        """Sleep until the Retry-After period from any earlier response ends.
-
-        Raise Unreachable if that exceeds `max_seconds`.
-        """
+        """Sleep until any earlier response's Retry-After ends. Raise Unreachable if that exceeds `max_seconds`."""
         seconds_left = self._back_off_until - self.clock.monotonic()
         if seconds_left <= 0:
             return
@@ -222,10 +203,7 @@ class RequestSender:
         return _redact_credential(response, headers)
 
     def _transport(self) -> Transport:
-        """Return this thread's connection.
-
-        Replace it if the endpoint was reloaded, since its certificates may differ.
-        """
+        """Return this thread's connection. Replace it if the endpoint was reloaded: its certificates may differ."""
         transport: Transport | None = getattr(self._per_thread, "transport", None)
         if transport is not None and transport.endpoint is self.connection.endpoint:
             return transport

@@ -32,8 +32,7 @@ T = TypeVar("T")
 
 _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
-_WATCH_GRACE_SECONDS = 10
-"""The seconds that a watch may outlast its requested timeout, so that the API server ends it and not the client."""
+_WATCH_GRACE_SECONDS = 10  # a watch may outlast its timeout by this, so that the API server ends it and not the client
 
 REVIEW_API_VERSION = "authorization.k8s.io/v1"
 
@@ -108,8 +107,7 @@ class Client:
         self._versions = VersionTracker(monotonic)
         self._discovery = Discovery(self._calls)
         self._reader = ObjectReader(self._calls, self._limits, self._discovery, self._versions)
-        self._watched: set[tuple[Kind, str, str]] = set()
-        """The kind, namespace and label selector of each watch that has been started."""
+        self._watched: set[tuple[Kind, str, str]] = set()  # kind, namespace and label selector
 
     # -- ManagementCluster
 
@@ -146,7 +144,6 @@ class Client:
         return self._calls.read(path, f"get {path}").body
 
     def went_back(self) -> str:
-        """Return the evidence that resourceVersions have decreased, as after a restore from a backup, or ""."""
         return self._versions.version_regression_message
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
@@ -171,13 +168,8 @@ class Client:
         version = self.served_version(kind)
         query = _STRICT_DRY_RUN if dry_run else _STRICT
         name = str(body["metadata"].get("name") or "")  # empty with `generateName`
-        return self._calls.write(
-            "POST",
-            f"{api_path(kind, version, namespace)}?{urlencode(query)}",
-            body,
-            action,
-            object_parser(kind, version, namespace, name),
-        )
+        path = f"{api_path(kind, version, namespace)}?{urlencode(query)}"
+        return self._calls.write("POST", path, body, action, object_parser(kind, version, namespace, name))
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
         """Replace an object with strict field validation, and return the stored object.
@@ -198,13 +190,8 @@ class Client:
         action = f"update {kind.resource} {namespace}/{name}"
         _require_preconditions(action, metadata.get("uid"), metadata.get("resourceVersion"))
         version = self.served_version(kind)
-        return self._calls.write(
-            "PUT",
-            f"{api_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}",
-            body,
-            action,
-            object_parser(kind, version, namespace, name),
-        )
+        path = f"{api_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}"
+        return self._calls.write("PUT", path, body, action, object_parser(kind, version, namespace, name))
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Body) -> Object:
         """Apply a merge patch (a mapping) or a JSON patch (a list), and return the stored object.
@@ -212,13 +199,9 @@ class Client:
         To bind it to an object or a state, include `metadata.uid` or `metadata.resourceVersion`, or a `test` operation.
         """
         version = self.served_version(kind)
-        return self._calls.write(
-            "PATCH",
-            f"{api_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
-            patch,
-            f"patch {kind.resource} {qualified_name(namespace, name)}",
-            object_parser(kind, version, namespace, name),
-        )
+        path = f"{api_path(kind, version, namespace, name)}?{urlencode(_STRICT)}"
+        action = f"patch {kind.resource} {qualified_name(namespace, name)}"
+        return self._calls.write("PATCH", path, patch, action, object_parser(kind, version, namespace, name))
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         """Delete an object with UID and resourceVersion preconditions. Raise ValueError if either is missing."""

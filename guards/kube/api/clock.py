@@ -13,8 +13,7 @@ from pathlib import Path
 
 from guards.shared.values import Boot
 
-_PLAUSIBLE_YEARS = range(2000, 3000)
-"""A `Date` header with any other year, such as 1970 or 9999, must not set the clock."""
+_PLAUSIBLE_YEARS = range(2000, 3000)  # a `Date` header with any other year, such as 1970, must not set the clock
 _BOOTTIME_CLOCK = getattr(time, "CLOCK_BOOTTIME", None)
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 

@@ -16,10 +16,8 @@ from guards.kube.errors import NotConfigured
 
 SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
-IN_CLUSTER = "in-cluster"
-"""The context of a connection that uses the pod's ServiceAccount."""
-MAX_TOKEN_AGE_SECONDS = 60.0
-"""Seconds (monotonic) after which the token is read again: kubelet replaces it well before it expires."""
+IN_CLUSTER = "in-cluster"  # the context of a connection that uses the pod's ServiceAccount
+MAX_TOKEN_AGE_SECONDS = 60.0  # then the token is read again: kubelet replaces it well before it expires
 
 
 def connect(
@@ -44,8 +42,7 @@ def connect(
 def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
     """Return whether to connect with the pod's ServiceAccount instead of a kubeconfig.
 
-    This is also True in a pod that has neither a token nor a kubeconfig, so that the error message names the missing
-    token.
+    This includes a pod that has neither a token nor a kubeconfig, so that the error names the missing token.
     """
     if (account / "token").exists():
         return True
@@ -53,10 +50,7 @@ def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
 
 
 def _connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
-    """Return the connection to the cluster that this pod runs in.
-
-    Raise NotConfigured if the ServiceAccount is incomplete.
-    """
+    """Return the connection to this pod's cluster. Raise NotConfigured if the ServiceAccount is incomplete."""
     host = environ.get("KUBERNETES_SERVICE_HOST")
     port = environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:

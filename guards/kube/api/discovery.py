@@ -16,9 +16,7 @@ class Discovery:
     def __init__(self, calls: RequestSender) -> None:
         self._calls = calls
         self._versions_by_group: dict[str, tuple[str, ...]] = {}
-        """The served versions of each API group."""
-        self._kinds: dict[tuple[str, str], Kind] = {}
-        """The discovered kinds, by API group and name."""
+        self._kinds: dict[tuple[str, str], Kind] = {}  # by API group and name
 
     def served_version(self, kind: Kind) -> str:
         """Return the first of `kind.versions` that the server serves. Raises NotServed."""
@@ -47,7 +45,6 @@ class Discovery:
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
 
     def invalidate(self, group: str) -> None:
-        """Drop the cached versions of an API group."""
         self._versions_by_group.pop(group, None)
 
     def _fetch_versions(self, group: str, kind_name: str) -> tuple[str, ...]:

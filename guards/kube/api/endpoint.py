@@ -9,32 +9,22 @@ from guards.kube.errors import NotConfigured
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """The URL, TLS settings and credentials of a server.
-
-    The paths name PEM files, which each new connection rereads.
-    """
+    """The URL, TLS settings and credentials of a server. The paths name PEM files, which each connection rereads."""
 
     url: str
-    get_auth_header: Callable[[], str | None] = lambda: None
-    """A function that returns the current Authorization header, or None for certificate or anonymous authentication."""
-    ca_file: str | None = None
-    """The path of the CA bundle that verifies the server. None for the system's CAs."""
+    get_auth_header: Callable[[], str | None] = lambda: None  # None for certificate or anonymous authentication
+    ca_file: str | None = None  # verifies the server; None for the system's CAs
     cert_file: str | None = None
     key_file: str | None = None
     verify_tls: bool = True
-    server_name: str | None = None
-    """The name that the server's certificate must be valid for. None for the host of `url`."""
+    server_name: str | None = None  # the name that the certificate must be valid for; None for the host of `url`
     proxy_url: str | None = field(default=None, repr=False)
     """The URL of an HTTP proxy, which may include credentials. None to connect directly, ignoring the environment."""
-    headers: tuple[tuple[str, str], ...] = ()
-    """Extra headers for every request. A name may occur more than once."""
+    headers: tuple[tuple[str, str], ...] = ()  # added to every request; a name may occur more than once
 
 
 class Connection:
-    """The address and credentials of the API server in use.
-
-    They can be reloaded if the server rejects the credentials.
-    """
+    """The address and credentials of the API server in use. They can be reloaded if the server rejects them."""
 
     def __init__(
         self, context: str, namespace: str, load: Callable[[], Endpoint], overridden_contexts: tuple[str, ...] = ()

@@ -20,8 +20,7 @@ from guards.kube.api.official_client import load_endpoint
 from guards.kube.errors import NotConfigured
 from guards.shared.files import read_limited
 
-_MIN_SUGGESTION_SIMILARITY = 0.3
-"""How similar, from 0 to 1, a context's name must be to a mistyped name to count as a close match."""
+_MIN_SUGGESTION_SIMILARITY = 0.3  # from 0 to 1: how close a context's name must be to a mistyped one
 
 _NEXT_STEP = "Next: kubectl config view --minify"
 
@@ -58,7 +57,6 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
 
 
 def _require_context(name: str | None, known_names: list[str], path_list: str) -> str:
-    """Return `name` if such a context exists. Otherwise, raise NotConfigured."""
     if not name:
         choices = ", ".join(known_names) or "none"
         raise NotConfigured(f"{path_list}: no current-context (contexts: {choices}). Next: pass --context NAME")

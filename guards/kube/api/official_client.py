@@ -16,11 +16,7 @@ from guards.kube.errors import NotConfigured
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
-EXPIRY_MARGIN_SECONDS = 5.0
-"""How many seconds before its expiry a credential plugin's token is renewed.
-
-A write that fails because of an expired token (401) is not retried.
-"""
+EXPIRY_MARGIN_SECONDS = 5.0  # a plugin's token is renewed this early, because a write that gets a 401 is not retried
 
 
 def load_endpoint(path_list: str, context: str) -> Endpoint:
@@ -82,8 +78,7 @@ def _endpoint(configuration: "Configuration", context_label: str) -> Endpoint:
         token = configuration.get_api_key_with_prefix("BearerToken", alias="authorization")
         if not token:
             return token
-        stripped_token = token.strip()  # a tokenFile usually ends with a newline
-        return validate_authorization(stripped_token, context_label)
+        return validate_authorization(token.strip(), context_label)  # a tokenFile usually ends with a newline
 
     return Endpoint(
         url=str(configuration.host),

@@ -6,7 +6,6 @@ to detect stale responses.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Generic, NoReturn, TypeVar
 from urllib.parse import urlencode
@@ -14,7 +13,7 @@ from urllib.parse import urlencode
 from guards.kube.access import Kind
 from guards.kube.api import answers
 from guards.kube.api.answers import require_metadata
-from guards.kube.api.calls import Deadline, RequestSender
+from guards.kube.api.calls import RequestSender
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.objects import api_path, api_version, collection_key, object_parser, qualified_name
 from guards.kube.api.resource_versions import VersionTracker
@@ -24,11 +23,8 @@ from guards.kube.ports import Object
 
 T = TypeVar("T")
 
-MAX_PAGES = 400
-"""The page count at which a list fails, so that a server which keeps sending continue tokens cannot hang a run."""
-MAX_LIST_ATTEMPTS = 3
-"""The maximum number of times that a paginated list is started if its continue token keeps expiring."""
-
+MAX_PAGES = 400  # then a list fails, so that a server which keeps sending continue tokens cannot hang a run
+MAX_LIST_ATTEMPTS = 3  # how often a list is started if its continue token keeps expiring
 DEFAULT_PAGE_SIZE = 500
 
 
@@ -48,7 +44,7 @@ class ObjectReader:
         response = self._calls.read(path, action, allowed_statuses=frozenset({HTTPStatus.NOT_FOUND}))
         # A 404 proves that the object is gone only if it names the object. Any other 404 is about the kind.
         if response.status == HTTPStatus.NOT_FOUND and answers.missing_object_name(response) != name:
-            _raise_not_served(self._discovery, kind, action)
+            self._raise_not_served(kind, action)
 
         parse = object_parser(kind, version, namespace, name)
         obj = parse(answers.require_success(response, action), action)
@@ -59,112 +55,39 @@ class ObjectReader:
     def list(self, kind: Kind, version: str, namespace: str, labels: str, parse: Callable[[Object], T]) -> "list[T]":
         """Request all pages of a list, and return its parsed objects."""
         action = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        request = _ListRequest(
-            calls=self._calls,
-            discovery=self._discovery,
-            pager=Pager(self._limits),
-            deadline=self._calls.new_deadline(),
-            kind=kind,
-            version=version,
-            namespace=namespace,
-            labels=labels,
-            action=action,
-        )
+        pager = Pager(self._limits)
+        deadline = self._calls.new_deadline()  # for all pages together
+
+        def send(continue_token: str, limit: int) -> Response:
+            parameters = {
+                "limit": str(limit),
+                "labelSelector": labels,
+                "fieldSelector": kind.field_selector,
+                "continue": continue_token,
+            }
+            query = urlencode({name: value for name, value in parameters.items() if value})
+            path = f"{api_path(kind, version, namespace)}?{query}"
+            handled_statuses = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
+            return self._calls.read(path, action, deadline=deadline, allowed_statuses=handled_statuses)
+
+        def fetch_page(continue_token: str) -> Object:
+            response = pager.fetch(lambda limit: send(continue_token, limit))
+            if response.status == HTTPStatus.GONE and continue_token:
+                raise ContinueTokenExpired
+            if response.status == HTTPStatus.NOT_FOUND:
+                self._raise_not_served(kind, action)
+            answers.require_success(response, action)
+            return answers.parse_document(response, action, api_version(kind, version), f"{kind.name}List")
 
         def record_version(resource_version: int) -> None:
             self._versions.record_list(collection_key(kind, namespace), resource_version, action)
 
-        return read_pages(request.fetch_page, record_version, parse, action, namespace)
+        return read_pages(fetch_page, record_version, parse, action, namespace)
 
-
-class Pager:
-    """Chooses how many objects to request in each page of a list, so that no response gets too large.
-
-    Kubernetes can limit a page only by its number of objects, not by its size in bytes.
-    """
-
-    def __init__(self, limits: Limits) -> None:
-        self._limits = limits
-        self._objects_per_page = limits.objects_per_page or DEFAULT_PAGE_SIZE
-        self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
-
-    def fetch(self, request: Callable[[int], Response]) -> Response:
-        """Call `request(limit)` until its response fits `max_page_bytes` or `limit` is 1. Raises ResponseTooLarge."""
-        max_page_bytes = self._limits.max_page_bytes
-        if max_page_bytes is None:
-            return request(self._objects_per_page)
-
-        while True:
-            count = self._objects_per_page
-            try:
-                response = request(count)
-            except ResponseTooLarge:
-                if count == 1:
-                    raise
-                self._resize(max_page_bytes, self._limits.max_body_bytes)  # the response was at least this large
-                continue
-
-            self._resize(max_page_bytes, len(response.body))
-            if count == 1 or len(response.body) <= max_page_bytes:
-                return response
-            del response  # free it before the next one is read
-
-    def _resize(self, max_page_bytes: int, last_page_bytes: int) -> None:
-        """Choose how many objects to request next, so that a page is about half of `max_page_bytes` in size.
-
-        The count at most doubles, because the next objects may be much larger.
-        """
-        ideal_count = self._objects_per_page * max_page_bytes // (2 * max(last_page_bytes, 1))
-        upper_bound = min(2 * self._objects_per_page, self._max_objects_per_page)
-        self._objects_per_page = max(1, min(ideal_count, upper_bound))
-
-
-@dataclass(frozen=True, slots=True)
-class _ListRequest:
-    """The page requests of one list, which share a deadline."""
-
-    calls: RequestSender
-    discovery: Discovery
-    pager: Pager
-    deadline: Deadline
-    kind: Kind
-    version: str
-    namespace: str
-    labels: str
-    action: str
-    """The start of every error message."""
-
-    def fetch_page(self, continue_token: str) -> Object:
-        """Return the page for a continue token, or the first page if the token is empty."""
-        response = self.pager.fetch(lambda limit: self._send(continue_token, limit))
-        if response.status == HTTPStatus.GONE and continue_token:
-            raise ContinueTokenExpired
-        if response.status == HTTPStatus.NOT_FOUND:
-            _raise_not_served(self.discovery, self.kind, self.action)
-        answers.require_success(response, self.action)
-        list_kind = f"{self.kind.name}List"
-        return answers.parse_document(response, self.action, api_version(self.kind, self.version), list_kind)
-
-    def _send(self, continue_token: str, limit: int) -> Response:
-        parameters = {
-            "limit": str(limit),
-            "labelSelector": self.labels,
-            "fieldSelector": self.kind.field_selector,
-            "continue": continue_token,
-        }
-        query = urlencode({name: value for name, value in parameters.items() if value})
-        path = f"{api_path(self.kind, self.version, self.namespace)}?{query}"
-        handled_statuses = frozenset({HTTPStatus.NOT_FOUND, HTTPStatus.GONE})
-        return self.calls.read(path, self.action, deadline=self.deadline, allowed_statuses=handled_statuses)
-
-
-def _raise_not_served(discovery: Discovery, kind: Kind, action: str) -> NoReturn:
-    """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
-
-    Such a 404 means that the kind was removed or moved. It never means that the list is empty.
-    """
-    discovery.invalidate(kind.group)
-    raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
+    def _raise_not_served(self, kind: Kind, action: str) -> NoReturn:
+        """Raise NotServed for a 404 that is about the kind, which was removed or moved. It never means no objects."""
+        self._discovery.invalidate(kind.group)
+        raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
 
 class ContinueTokenExpired(Exception):
@@ -184,7 +107,6 @@ def read_pages(
     If it raises `ContinueTokenExpired`, the list starts over.
 
     `check_version` is called with the resourceVersion of the complete list, and raises if the list is stale.
-    `action` names the request in error messages.
     """
     for _ in range(MAX_LIST_ATTEMPTS):
         try:
@@ -256,3 +178,45 @@ def _require_items(page: Object, action: str) -> list[Any]:
     if not isinstance(items, list):
         raise Unreachable(f"{action}: items is {items!r:.60}, expected a list")
     return items
+
+
+class Pager:
+    """Chooses how many objects to request in each page of a list, so that no response gets too large.
+
+    Kubernetes can limit a page only by its number of objects, not by its size in bytes.
+    """
+
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+        self._objects_per_page = limits.objects_per_page or DEFAULT_PAGE_SIZE
+        self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
+
+    def fetch(self, request: Callable[[int], Response]) -> Response:
+        """Call `request(limit)` until its response fits `max_page_bytes` or `limit` is 1. Raises ResponseTooLarge."""
+        max_page_bytes = self._limits.max_page_bytes
+        if max_page_bytes is None:
+            return request(self._objects_per_page)
+
+        while True:
+            count = self._objects_per_page
+            try:
+                response = request(count)
+            except ResponseTooLarge:
+                if count == 1:
+                    raise
+                self._resize(max_page_bytes, self._limits.max_body_bytes)  # the response was at least this large
+                continue
+
+            self._resize(max_page_bytes, len(response.body))
+            if count == 1 or len(response.body) <= max_page_bytes:
+                return response
+            del response  # free it before the next one is read
+
+    def _resize(self, max_page_bytes: int, last_page_bytes: int) -> None:
+        """Choose how many objects to request next, so that a page is about half of `max_page_bytes` in size.
+
+        The count at most doubles, because the next objects may be much larger.
+        """
+        ideal_count = self._objects_per_page * max_page_bytes // (2 * max(last_page_bytes, 1))
+        upper_bound = min(2 * self._objects_per_page, self._max_objects_per_page)
+        self._objects_per_page = max(1, min(ideal_count, upper_bound))

@@ -28,11 +28,8 @@ class VersionTracker:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self._collection_versions: defaultdict[str, int] = defaultdict(int)
-        """The highest resourceVersion seen of each collection."""
-        self._behind_since: dict[str, float] = {}
-        """For each collection whose lists are currently stale, the time of the first stale response."""
-        self._object_versions: defaultdict[str, int] = defaultdict(int)
-        """The highest resourceVersion seen of each object, by UID."""
+        self._behind_since: dict[str, float] = {}  # by collection: the time of the first stale list, while it lasts
+        self._object_versions: defaultdict[str, int] = defaultdict(int)  # by UID
         self._first_regression = ""
         self._lock = threading.Lock()
 
@@ -46,10 +43,7 @@ class VersionTracker:
             return self._first_regression
 
     def record_object(self, uid: object, version: object, action: str) -> None:
-        """Record an object's resourceVersion, and whether it is lower than one seen before.
-
-        `action` names the request in the resulting message.
-        """
+        """Record an object's resourceVersion, and whether it is lower than one seen before."""
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
             return  # not a valid API object, which its parser will report
         with self._lock:

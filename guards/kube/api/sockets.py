@@ -28,10 +28,7 @@ _SOCKET_OPTIONS = [
 """The socket options that enable TCP keep-alive. A watch is idle for minutes, so only probes detect a dead server."""
 
 Dial = Callable[[Callable[[], socket.socket]], socket.socket]
-"""The type of a wrapper around connecting a socket, for example to enforce a deadline.
-
-It receives the connect function, calls it and returns the socket.
-"""
+"""A wrapper around connecting a socket, for example to enforce a deadline. It calls the function that it receives."""
 
 
 def create_pool_manager(

@@ -4,8 +4,7 @@ import json
 import math
 from typing import Any, NoReturn
 
-MAX_JSON_DEPTH = 64
-"""The maximum nesting depth of objects and lists. No API object comes close, and more could exhaust the stack."""
+MAX_JSON_DEPTH = 64  # no API object comes close, and more could exhaust the stack
 _CONTAINERS = (dict, list)
 
 
@@ -26,7 +25,6 @@ def parse_strict_json(data: bytes) -> Any:
 
 
 def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Build a JSON object from its members. Raise ValueError if a key repeats."""
     if not pairs:
         return {}
     members = dict(pairs)

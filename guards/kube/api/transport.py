@@ -26,8 +26,7 @@ from guards.kube.api.sockets import create_pool_manager
 from guards.kube.errors import KubeError, Unreachable
 from guards.shared.urls import split_login
 
-_CHUNK_SIZE = 65536
-"""The chunk size in bytes for reading a response body."""
+_CHUNK_SIZE = 65536  # bytes
 CERTIFICATE_FAILURE = "its certificate"
 TIMEOUT_FAILURE = TimeoutError.__name__
 
@@ -60,8 +59,7 @@ class Limits:
     read_seconds: float = 15
     total_seconds: float = 30
     max_body_bytes: int = 64 * 1024 * 1024
-    max_attempts: int = 5
-    """The maximum number of attempts of one read, within `total_seconds`."""
+    max_attempts: int = 5  # of one read, within `total_seconds`
     objects_per_page: int | None = None
     """The number of objects per list page, or with `max_page_bytes` in the first one. None for the default."""
     max_page_bytes: int | None = None
@@ -109,11 +107,8 @@ class Transport:
     @contextmanager
     def stream(
         self, url: str, headers: dict[str, str], *, seconds: float
-    ) -> "Iterator[tuple[Response, Iterator[bytes]]]":
-        """Send a GET request that may stream for at most `seconds`.
-
-        Yield a pair: the response without its body, and an iterator over the body's chunks.
-        """
+    ) -> Iterator[tuple[Response, Iterator[bytes]]]:
+        """Send a GET that may stream for at most `seconds`. Yield the response without its body, and the chunks."""
         with self._exchange(_Request("GET", url, headers), read_seconds=seconds, total_seconds=seconds) as response:
             chunks = iter(lambda: response.read1(_CHUNK_SIZE), b"")
             yield Response(response.status, response.headers, b""), chunks
@@ -215,10 +210,7 @@ class _RequestAborter:
         return timer
 
     def dial(self, connect: Callable[[], socket.socket]) -> socket.socket:
-        """Resolve the host name and connect in another thread, and return the socket.
-
-        Raise TimeoutError if the request is aborted first.
-        """
+        """Resolve the host name and connect in another thread. Raise TimeoutError if the request is aborted first."""
         pending_socket: Future[socket.socket] = Future()
         self._pending_socket = pending_socket
         if self.is_aborted:
@@ -232,8 +224,7 @@ class _RequestAborter:
     def track_socket(self, connection: socket.socket) -> None:
         """Keep a duplicate of a new socket, so that the connection can be shut down at the deadline.
 
-        The original cannot be used for that, because TLS takes it over. Shutting down the duplicate ends the same
-        connection.
+        The original cannot be used for that, because TLS takes it over.
         """
         self.release_socket()
         self._duplicate_socket = connection.dup()
@@ -247,7 +238,7 @@ class _RequestAborter:
         self.disconnect()
 
     def release_socket(self) -> None:
-        """Close the duplicate of the socket that is kept for aborting the request at its deadline.
+        """Close the duplicate socket.
 
         The connection stays open as long as the duplicate does. A server that keeps sending would fill the buffer and
         never notice that the client has gone.
@@ -257,10 +248,7 @@ class _RequestAborter:
             duplicate.close()
 
     def disconnect(self) -> None:
-        """Disconnect from the server by shutting the socket down.
-
-        Just closing the socket would not be enough, because this object holds a second file descriptor for it.
-        """
+        """Shut the socket down. Closing it would not end the connection, because of the duplicate."""
         duplicate = self._duplicate_socket  # read once, because another thread may release it
         if duplicate is not None:
             with suppress(OSError):  # closed already

@@ -19,24 +19,14 @@ from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
 MAX_BACKOFF_SECONDS = 30.0
-TIMEOUT_RANGE_SECONDS = (300, 600)
-"""The range in seconds of a watch's random timeout, so that the watches do not all restart at once."""
-MIN_WATCH_SECONDS = 5.0
-"""The seconds that a watch must last to count as successful.
-
-This avoids a tight loop if the server disconnects at once.
-"""
-MAX_LINE_BYTES = 4096
-"""The number of bytes kept from the start of each line of a watch stream.
-
-Only BOOKMARK events need to be parsed, and they are shorter. Any longer line reports a changed object.
-"""
+TIMEOUT_RANGE_SECONDS = (300, 600)  # a watch's timeout is random, so that the watches do not all restart at once
+MIN_WATCH_SECONDS = 5.0  # a shorter watch counts as failed, which avoids a tight loop if the server disconnects at once
+MAX_LINE_BYTES = 4096  # the rest is dropped: only BOOKMARK events are parsed, and they are shorter
+COALESCE_SECONDS = 0.2
+"""The seconds after a first watch event during which further events are batched with it."""
 
 WatchOpener = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""
-
-COALESCE_SECONDS = 0.2
-"""The seconds after a first watch event during which further events are batched with it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,8 +35,7 @@ class WatchTarget:
 
     kind: Kind
     open_watch: WatchOpener
-    last_list_version: Callable[[], int | None]
-    """A function that returns the resourceVersion of the latest list, or None if there was none."""
+    last_list_version: Callable[[], int | None]  # the resourceVersion of the latest list, if there was one
 
 
 class Watcher:
@@ -69,14 +58,8 @@ class Watcher:
         self._mark_changed = mark_changed
         self._monotonic = monotonic
         self._stop = stop
-        self._bookmark_version = 0
-        """The highest resourceVersion in any BOOKMARK event, or 0 before the first."""
-        self._expired_version = 0
-        """The resourceVersion that the API server last rejected as expired.
-
-        After such a rejection, the watched kind is listed again. A later watch never asks to resume from this
-        resourceVersion or an older one.
-        """
+        self._bookmark_version = 0  # the highest resourceVersion in any BOOKMARK event
+        self._expired_version = 0  # the last one rejected as expired: no watch resumes from it or an older one
         self._may_have_missed_events = False
 
     def run(self) -> None:
@@ -160,10 +143,7 @@ def start_watchers(watchers: Iterable[Watcher]) -> None:
 
 
 class ChangedKinds:
-    """A thread-safe set of the Kubernetes kinds that have changed.
-
-    The watch threads add kinds with `mark`. `wait` waits for a change, then returns the kinds and empties the set.
-    """
+    """A thread-safe set of the kinds that have changed. The watch threads add to it, and the polling one empties it."""
 
     def __init__(self, sleep: Callable[[float], object]) -> None:
         self._sleep = sleep

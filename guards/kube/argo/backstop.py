@@ -53,8 +53,7 @@ _TOO_LARGE = re.compile(r"workflow is longer than maximum allowed size|request (
 """The messages of Argo, the API server and etcd for a Workflow that cannot be stored. Argo does not document them."""
 _EXIT_CODE = re.compile(r"exit code (\d+)")
 
-_DELIBERATE_EXITS = (Exit.REFUSED, Exit.TIMED_OUT)
-"""The exit codes with which a step has itself decided to end the run."""
+_DELIBERATE_EXITS = (Exit.REFUSED, Exit.TIMED_OUT)  # with these, a step has itself decided to end the run
 
 _MANUAL_LABELS = ("workflows.argoproj.io/resubmitted-from-workflow", "workflows.argoproj.io/creator")
 """The labels that Argo adds when a person submits or resubmits a Workflow."""
@@ -217,7 +216,7 @@ def _has_other_steps(workflow: Object) -> bool:
 
 
 def list_unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
-    """Return the runs by the NAMESPACE/NAME of their Cluster."""
+    """List the runs that have not ended, with one request. Return them by the NAMESPACE/NAME of their Cluster."""
     runs: dict[str, list[UnfinishedRun]] = {}
     parsed_workflows = cluster.list(WORKFLOW, namespace, UNFINISHED_RUN_SELECTOR, _parse_run)
     for cluster_key, run in filter(None, parsed_workflows):

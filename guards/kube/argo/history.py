@@ -24,8 +24,7 @@ from guards.kube.ports import Object
 
 NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
 
-_TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
-"""A stored log line: `MM-DD HH:MM:SS TEXT`, in UTC and without the year."""
+_TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")  # `MM-DD HH:MM:SS TEXT`, in UTC
 TIMELINE_OUTPUT = "timeline"
 NO_TIMELINE_NOTE = (
     "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
@@ -37,15 +36,11 @@ class History:
     """The events of a run, in the order of its steps and their attempts."""
 
     events: tuple[Event, ...]
-    missing_part_messages: tuple[str, ...]
-    """Descriptions of the parts of the history that are lost, and why."""
+    missing_part_messages: tuple[str, ...]  # which parts of the history are lost, and why
 
 
 def read_history(workflow: Object) -> History:
-    """Return the events of a finished Workflow, with notes on any that are missing.
-
-    Raise Malformed if it cannot be parsed.
-    """
+    """Return the events of a finished Workflow, with notes on any that are missing. Raises Malformed."""
     if not _end_events(workflow):  # an earlier release stored only its log
         return _read_legacy_history(workflow)
 
@@ -76,11 +71,8 @@ def _read_legacy_history(workflow: Object) -> History:
 def count_replaced_machines(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
-    Each step and the exit handler record the running total. Any of those values may be lost, so the highest one is
-    used.
-
-    Older releases of this tool recorded too low a total. For their runs, the replacements are also counted from the
-    steps' stored logs (the `timeline` output).
+    Each step and the exit handler record the running total. Any of those may be lost, so the highest one is used.
+    Earlier releases recorded too low a total, so their replacements are also counted from the steps' stored logs.
     """
     outputs = (get_output(node, "replaced") for node in list_argo_nodes(workflow))
     totals = [int(value) for value in outputs if value.isdecimal()]
@@ -99,10 +91,7 @@ def count_updated_machines(workflow: Object) -> int:
 
 
 def _end_events(workflow: Object) -> list[Ended]:
-    """Return the `end` event, with exit code and status message, that each pod of the Workflow recorded.
-
-    Empty if the image or the WorkflowTemplate is from an earlier release.
-    """
+    """Return each pod's `end` event. Empty if the image or the WorkflowTemplate is from an earlier release."""
     end_events = (read_end_event(pod) for _, pod in iter_step_pods(workflow))
     return [end for end in end_events if end is not None]
 
@@ -116,17 +105,13 @@ def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
 class LogLine(NamedTuple):
     """One line of a step's stored log."""
 
-    logged_at: datetime | None
-    """The time of the line, or None if it is a note that lines are missing."""
+    logged_at: datetime | None  # None for a note that lines are missing
     step_name: str
     text: str
 
 
 def format_attempt_logs(workflow: Object, uid: str) -> Iterator[str]:
-    """Yield a heading and the log lines for each attempt of each step, oldest first.
-
-    Yield nothing if the Workflow's UID is not `uid`.
-    """
+    """Yield a heading and the log lines of each attempt, oldest first. Nothing if the Workflow's UID is not `uid`."""
     if get_str(workflow, "metadata", "uid") != uid:
         return
 

@@ -90,14 +90,11 @@ def _drop_oversized(outputs: dict[str, str]) -> dict[str, str]:
 
 
 class _FailedHook(NamedTuple):
-    title: str
-    """The phase and the name, such as `afterMachine hook purge`."""
-    node: Object
-    """The Argo node of the hook's last failed pod, or the hook's own node if it had no pod."""
+    title: str  # the phase and the name, such as `afterMachine hook purge`
+    node: Object  # the Argo node of the hook's last failed pod, or the hook's own node if it had no pod
 
 
 def _iter_hook_groups(nodes: Object) -> Iterator[tuple[str, Phase]]:
-    """Yield the Argo node ID and the hook phase of each group of hooks."""
     for node_id, node in nodes.items():
         hook_phase = PHASES_BY_TEMPLATE.get(own_template_name(node))
         if hook_phase is not None and get_str(node, "type") == "Steps":
@@ -107,8 +104,7 @@ def _iter_hook_groups(nodes: Object) -> Iterator[tuple[str, Phase]]:
 def _describe_hook_failure(nodes: Object, group_id: str, hook_phase: Phase) -> tuple[str, tuple[Remedy, ...]]:
     """Describe the hook that failed in this hook phase, and return its remedies. Both are empty if all succeeded.
 
-    The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
-    failed.
+    The `afterRollout` hooks continue after a failure, so their group can succeed although a hook failed.
     """
     if hook := _find_failed_hook(nodes, group_id, hook_phase):
         refusal = parse_refusal(get_output(hook.node, REFUSAL_OUTPUT))
@@ -144,7 +140,6 @@ def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
 
 
 def _find_failed_hook(nodes: Object, group_id: str, hook_phase: Phase) -> _FailedHook | None:
-    """Return the hook that failed in this group of hooks, or None."""
     group = nodes[group_id]
     continues_after_failure = hook_phase is Phase.AFTER_ROLLOUT
     if get_str(group, "phase") not in FAILED_PHASES and not continues_after_failure:

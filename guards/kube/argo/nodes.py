@@ -34,20 +34,17 @@ STEP_NAMES = ("preflight", "control-plane", "workers", WAIT_STEP)
 FAILED_PHASES = ("Failed", "Error")
 
 _BRACKETED_INDEX = re.compile(r"\[(\d+)\]")
-
 _IN_TEMPLATE_REF = re.compile(rf"\]\.{TEMPLATE_REF_STEP}[\[.(]")
 
 _EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Event)}
-_TIME_FIELDS = ("at", "created", "ready")
-"""The fields in which an event can hold a time. Not every event class has all of them."""
+_TIME_FIELDS = ("at", "created", "ready")  # the fields in which an event can hold a time; no class has to have all
 
 
 class _ExecutionKey(NamedTuple):
     """What the Retry node and the pods of one execution have in common. Keys sort in the order of execution."""
 
     position: tuple[int, ...]
-    step_index: int
-    """The step's index in `STEP_NAMES`."""
+    step_index: int  # in `STEP_NAMES`
 
 
 def list_argo_nodes(workflow: Object) -> list[Object]:
@@ -89,67 +86,6 @@ def _decompress(compressed: str) -> Object:
     return get_dict({"nodes": nodes}, "nodes")  # raises Malformed for JSON of the wrong type
 
 
-def find_queue_nodes(nodes: Iterable[Object]) -> list[Object]:
-    """Return the Argo nodes that wait for the `maxConcurrentClusters` semaphore.
-
-    A run in watch mode skips these nodes.
-    """
-    candidates = (node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES)
-    return [node for node in candidates if get_str(node, "type") == "Steps"]
-
-
-def count_attempts(workflow: Object, steps: Iterable[str]) -> int:
-    """Count the pods started for these steps so far, including the current one."""
-    pods = (node for node in list_argo_nodes(workflow) if get_str(node, "type") == "Pod")
-    return sum(get_str(pod, "templateName") in steps for pod in pods)
-
-
-def node_position(node: Object) -> tuple[int, ...]:
-    """Return the bracketed numbers in an Argo node's name, such as (0, 2) for `run[0].workers[2]`.
-
-    Sorting by them puts the nodes in the order in which Argo runs them.
-    """
-    return tuple(map(int, _BRACKETED_INDEX.findall(get_str(node, "name"))))
-
-
-def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
-    """Return a (step name, Argo nodes) pair for each time that a step ran, oldest first.
-
-    A step can appear several times, because it runs again after each suspension.
-    """
-    groups: dict[_ExecutionKey, list[Object]] = {}
-    for node in list_argo_nodes(workflow):
-        if _is_part_of_execution(node):
-            step_index = STEP_NAMES.index(get_str(node, "templateName"))
-            key = _ExecutionKey(node_position(node), step_index)
-            groups.setdefault(key, []).append(node)
-    return [(STEP_NAMES[key.step_index], groups[key]) for key in sorted(groups)]
-
-
-def _is_part_of_execution(node: Object) -> bool:
-    """Return whether the node stands for one of the run's steps. A skipped `preflight` or `wait` does not count."""
-    name = get_str(node, "templateName")
-    if name not in STEP_NAMES:
-        return False
-    is_optional = name in ("preflight", WAIT_STEP)
-    was_skipped = is_optional and get_str(node, "phase") in ("Skipped", "Omitted")
-    is_group_or_pause = get_str(node, "type") in ("Steps", "StepGroup", "Suspend")
-    return not (was_skipped or is_group_or_pause)
-
-
-def iter_step_pods(workflow: Object) -> Iterator[tuple[str, Object]]:
-    """Yield the step name and the Argo Pod node of each attempt, oldest first. The exit handler is left out."""
-    for step, nodes in list_executions(workflow):
-        for node in sort_by_start_time(nodes):
-            if get_str(node, "type") == "Pod":
-                yield step, node
-
-
-def sort_by_start_time(nodes: Iterable[Object]) -> list[Object]:
-    """Sort oldest first. Times are compared as text, so that a node without one ("None") comes last."""
-    return sorted(nodes, key=lambda node: str(get_time(node, "startedAt")))
-
-
 def is_in_template_ref(node: Object) -> bool:
     """Return whether the Argo node is part of a hook that calls a user's template through `templateRef`.
 
@@ -185,11 +121,63 @@ def _find_parameter(node: Object, section: str, name: str) -> str:
     return ""
 
 
-def read_node_events(node: Object) -> list[Event]:
-    """Return the run events in an Argo node's `events` output, skipping unknown event types.
+def find_queue_nodes(nodes: Iterable[Object]) -> list[Object]:
+    """Return the Argo nodes that wait for the `maxConcurrentClusters` semaphore. A run in watch mode skips them."""
+    candidates = (node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES)
+    return [node for node in candidates if get_str(node, "type") == "Steps"]
 
-    Empty if that output is missing or invalid.
+
+def count_attempts(workflow: Object, steps: Iterable[str]) -> int:
+    """Count the pods started for these steps so far, including the current one."""
+    pods = (node for node in list_argo_nodes(workflow) if get_str(node, "type") == "Pod")
+    return sum(get_str(pod, "templateName") in steps for pod in pods)
+
+
+def node_position(node: Object) -> tuple[int, ...]:
+    """Return the bracketed numbers in an Argo node's name, such as (0, 2) for `run[0].workers[2]`.
+
+    Sorting by them puts the nodes in the order in which Argo runs them.
     """
+    return tuple(map(int, _BRACKETED_INDEX.findall(get_str(node, "name"))))
+
+
+def list_executions(workflow: Object) -> list[tuple[str, list[Object]]]:
+    """Return a (step name, Argo nodes) pair for each execution of a step, oldest first."""
+    groups: dict[_ExecutionKey, list[Object]] = {}
+    for node in list_argo_nodes(workflow):
+        if _is_part_of_execution(node):
+            step_index = STEP_NAMES.index(get_str(node, "templateName"))
+            key = _ExecutionKey(node_position(node), step_index)
+            groups.setdefault(key, []).append(node)
+    return [(STEP_NAMES[key.step_index], groups[key]) for key in sorted(groups)]
+
+
+def _is_part_of_execution(node: Object) -> bool:
+    """Return whether the node stands for one of the run's steps. A skipped `preflight` or `wait` does not count."""
+    name = get_str(node, "templateName")
+    if name not in STEP_NAMES:
+        return False
+    is_optional = name in ("preflight", WAIT_STEP)
+    was_skipped = is_optional and get_str(node, "phase") in ("Skipped", "Omitted")
+    is_group_or_pause = get_str(node, "type") in ("Steps", "StepGroup", "Suspend")
+    return not (was_skipped or is_group_or_pause)
+
+
+def iter_step_pods(workflow: Object) -> Iterator[tuple[str, Object]]:
+    """Yield the step name and the Argo Pod node of each attempt, oldest first. The exit handler is left out."""
+    for step, nodes in list_executions(workflow):
+        for node in sort_by_start_time(nodes):
+            if get_str(node, "type") == "Pod":
+                yield step, node
+
+
+def sort_by_start_time(nodes: Iterable[Object]) -> list[Object]:
+    """Sort oldest first. Times are compared as text, so that a node without one ("None") comes last."""
+    return sorted(nodes, key=lambda node: str(get_time(node, "startedAt")))
+
+
+def read_node_events(node: Object) -> list[Event]:
+    """Return the events in a node's `events` output, without unknown types. Empty if it is missing or invalid."""
     return _decode_events(_load_json_rows(node))
 
 

@@ -21,10 +21,9 @@ Until then it holds the previous estimate, and its next report would overwrite t
 
 
 def mark_progress_complete(cluster: ManagementCluster, namespace: str, node_id: str) -> None:
-    """Set a finished step's progress in Argo to 1/1, by updating its WorkflowTaskResult.
+    """Update the step's WorkflowTaskResult.
 
-    Writing to Argo's progress file would not work: Argo's sidecar reports it only once a minute, and not when the step
-    ends.
+    Argo's progress file would not work: the sidecar reports it only once a minute, and not when the step ends.
     """
     with suppress(KubeError):  # the progress is only for display, so an API error must not fail the step
         for _ in range(MAX_ATTEMPTS):

@@ -16,10 +16,7 @@ from guards.shared.argo.stages import MACHINE_TEMPLATE, POOL_INPUT, ROUNDS_TEMPL
 
 
 def read_rounds_state(workflow: Object, nodes: Object) -> RoundsStatus:
-    """Return the state of the Workflow's rounds.
-
-    `nodes` are the Workflow's Argo nodes by ID. Raises Malformed.
-    """
+    """Return the state of the Workflow's rounds. `nodes` are its Argo nodes by ID. Raises Malformed."""
     running_templates = {
         own_template_name(node) for node in nodes.values() if get_str(node, "phase") in ("Pending", "Running")
     }
@@ -52,10 +49,7 @@ def latest_round_number(nodes: Object) -> int:
 
 
 def pools_with_rounds(nodes: Object) -> list[str]:
-    """Return the pools that have at least one round among the Workflow's Argo nodes.
-
-    Each pool is given as `control-plane` or `workers/NAME`.
-    """
+    """Return the pools that have at least one round, each as `control-plane` or `workers/NAME`."""
     return sorted({get_input(node, POOL_INPUT) for node in _steps_nodes(nodes, MACHINE_TEMPLATE)})
 
 

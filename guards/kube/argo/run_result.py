@@ -48,12 +48,8 @@ from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import Remedy, inspection_remedy, suggest_rerun
 
 STATUS_SETTLE_TIMEOUT = timedelta(seconds=30)
-"""How long the exit handler waits for Argo to record the steps that just finished in the Workflow's status.
-
-If they are not recorded by then, the run's outcome is unknown.
-"""
+"""How long the exit handler waits for Argo to record the last steps. After that, the run's outcome is unknown."""
 _POLL_INTERVAL_SECONDS = 2
-
 _RESUBMIT_REMEDY = suggest_rerun(command="", text="submit another run")
 
 _SUCCESSFUL_PHASES = ("Succeeded", "Skipped", "Omitted")
@@ -61,12 +57,7 @@ _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGE
 """The preflight decisions that mean there is nothing to roll out, so that the run succeeds without further steps."""
 
 _BUILT_IN_NODE_NAME = re.compile(rf"\]\.({ROUNDS_TEMPLATE}|{TRIALS_TEMPLATE}|talosctl)\[|\.onExit")
-"""Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
-
-These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
-handled by the `control-plane` or `workers` step.
-"""
-
+"""Matches the exit handler, and the steps for hooks and progress, whose failures the supervising step handles."""
 _WORKING_NODE_TYPES = ("Pod", "Retry", "HTTP", "Plugin")
 """The Argo node types that can fail on their own.
 
@@ -121,56 +112,8 @@ def derive_run_result(workflow: Object, parameters: Parameters) -> Result | None
     return add_after_rollout_failure(workflow, reword_if_stopped(workflow, result))
 
 
-def _result_of_all_steps(workflow: Object, parameters: Parameters) -> Result | None:
-    """Return the result of the built-in steps and those that the user has added. A built-in step's failure wins."""
-    built_in_result = _result_of_built_in_steps(workflow, parameters)
-    if built_in_result is not None and built_in_result.exit is not Exit.DONE:
-        return built_in_result
-    return _added_step_failure(workflow) or built_in_result
-
-
-def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
-    """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
-    nodes = nodes_by_id(workflow)
-    hook_runs = [hook_run for hook_run in read_hook_runs(nodes) if hook_run.phase is Phase.AFTER_ROLLOUT]
-    failures = [hook_run.failure_message for hook_run in hook_runs if hook_run.failure_message]
-
-    # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
-    conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
-    conclude_steps = (node for node in conclude_nodes if get_str(node, "type") == "Retry")
-    if any(get_str(step, "phase") in FAILED_PHASES for step in conclude_steps):
-        failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
-    if not failures:
-        return result
-
-    failure = Finding("hook", failures[0], remedies=(_logs_remedy(workflow),))
-    if result.exit is Exit.DONE:
-        failure = replace(failure, text=f"{result.sentence}; but {failure.text}", gist=failure.text)
-        return Result.failed(Exit.REFUSED, failure)
-    return result.adding(replace(failure, text=f"also, {failure.text}"))
-
-
-def _logs_remedy(workflow: Object) -> Remedy:
-    namespace = get_str(workflow, "metadata", "namespace")
-    name = get_str(workflow, "metadata", "name")
-    return inspection_remedy("find the cause and fix it", f"argo logs -n {namespace} {name}")
-
-
-def _added_step_failure(workflow: Object) -> Result | None:
-    """Return the result of a run that failed in a step which the user has added, or None."""
-    node = _find_failed_added_step(workflow)
-    if node is None:
-        return None
-    message = get_str(node, "message") or "no message"
-    cause = f"step {get_str(node, 'displayName')} ended as {get_str(node, 'phase')}: {message}"
-    return _failure_result(Exit.BUG, cause, _logs_remedy(workflow))
-
-
 def find_queue_failure(workflow: Object) -> Result | None:
-    """Return the failure result of a run that ended while still queued for the `maxConcurrentClusters` semaphore.
-
-    None for any other run. Raises Malformed.
-    """
+    """Return the result of a run that ended while still queued for the semaphore, or None. Raises Malformed."""
     for node in find_queue_nodes(list_argo_nodes(workflow)):
         if get_str(node, "phase") not in FAILED_PHASES:
             continue
@@ -203,6 +146,14 @@ def _find_trial_failure(workflow: Object) -> Result | None:
     return Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
 
 
+def _result_of_all_steps(workflow: Object, parameters: Parameters) -> Result | None:
+    """Return the result of the built-in steps and those that the user has added. A built-in step's failure wins."""
+    built_in_result = _result_of_built_in_steps(workflow, parameters)
+    if built_in_result is not None and built_in_result.exit is not Exit.DONE:
+        return built_in_result
+    return _added_step_failure(workflow) or built_in_result
+
+
 def _result_of_built_in_steps(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the result according to the run's built-in steps, or None while any of them is unfinished."""
     steps = read_steps(workflow)
@@ -227,8 +178,7 @@ def _result_of_built_in_steps(workflow: Object, parameters: Parameters) -> Resul
 def result_from_finished_steps(steps: list[StepResult]) -> Result | None:
     """Return the result of a run in which no step has failed, or None if steps are still missing.
 
-    The `workers` step is not needed if a second `preflight`, after the `control-plane` step, finds the workers up to
-    date.
+    The `workers` step is not needed if a second `preflight`, after `control-plane`, finds the workers up to date.
     """
     for step in steps:
         if step.decision == Decision.SUPERSEDED:
@@ -261,8 +211,8 @@ def _step_failure(step: StepResult) -> Result:
     return parse_failure_message(step.argo_message, step.argo_node) or Result(Exit.BUG, cause)
 
 
-def _find_failed_added_step(workflow: Object) -> Object | None:
-    """Return the Argo node of the added step whose failure has ended the run, or None.
+def _added_step_failure(workflow: Object) -> Result | None:
+    """Return the result of a run that failed in a step which the user has added, or None.
 
     A failure is ignored if the Workflow's entrypoint succeeded anyway, or is still running its last step.
     """
@@ -283,7 +233,11 @@ def _find_failed_added_step(workflow: Object) -> Object | None:
             failed_nodes.append(node)
     if not failed_nodes:
         return None
-    return sort_by_start_time(failed_nodes)[-1]  # the run went on after earlier failures
+
+    node = sort_by_start_time(failed_nodes)[-1]  # the run went on after earlier failures
+    message = get_str(node, "message") or "no message"
+    cause = f"step {get_str(node, 'displayName')} ended as {get_str(node, 'phase')}: {message}"
+    return _failure_result(Exit.BUG, cause, _logs_remedy(workflow))
 
 
 def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
@@ -338,6 +292,33 @@ def deleted_run_result(namespace: str, name: str) -> Result:
     return Result.failed(Exit.BUG, Finding("stopped", f"the run was stopped: Workflow {namespace}/{name} is gone"))
 
 
+def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
+    """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
+    nodes = nodes_by_id(workflow)
+    hook_runs = [hook_run for hook_run in read_hook_runs(nodes) if hook_run.phase is Phase.AFTER_ROLLOUT]
+    failures = [hook_run.failure_message for hook_run in hook_runs if hook_run.failure_message]
+
+    # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
+    conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
+    conclude_steps = (node for node in conclude_nodes if get_str(node, "type") == "Retry")
+    if any(get_str(step, "phase") in FAILED_PHASES for step in conclude_steps):
+        failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
+    if not failures:
+        return result
+
+    failure = Finding("hook", failures[0], remedies=(_logs_remedy(workflow),))
+    if result.exit is Exit.DONE:
+        failure = replace(failure, text=f"{result.sentence}; but {failure.text}", gist=failure.text)
+        return Result.failed(Exit.REFUSED, failure)
+    return result.adding(replace(failure, text=f"also, {failure.text}"))
+
+
+def _logs_remedy(workflow: Object) -> Remedy:
+    namespace = get_str(workflow, "metadata", "namespace")
+    name = get_str(workflow, "metadata", "name")
+    return inspection_remedy("find the cause and fix it", f"argo logs -n {namespace} {name}")
+
+
 def parse_failure_message(message: str, node: Object | None = None) -> Result | None:
     """Parse Argo's message for a failed pod, such as `main: Error (exit code 3): …`, into a Result.
 
@@ -355,11 +336,7 @@ def parse_failure_message(message: str, node: Object | None = None) -> Result | 
     end_event = read_end_event(node or {})
     if end_event is not None and end_event.exit == code:
         result = Result(
-            code,
-            end_event.message,
-            commands=end_event.commands,
-            causes=end_event.causes,
-            label=end_event.label,
+            code, end_event.message, commands=end_event.commands, causes=end_event.causes, label=end_event.label
         )
         return result if end_event.causes else legacy.recover_findings(result)
 

@@ -21,10 +21,7 @@ _MAX_MESSAGE_CHARS = 200
 
 
 def not_running_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Return why this pod may no longer change anything, or None if it may.
-
-    Examples: its step has already finished, or its Workflow was stopped.
-    """
+    """Return why this pod may no longer change anything, for example because its step has finished, or else None."""
     subject = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
     if get_str(workflow, "metadata", "uid") != parameters.workflow_uid:
         return f"{subject} was recreated with another UID"

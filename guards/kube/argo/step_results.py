@@ -17,8 +17,6 @@ from guards.kube.fields import get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.argo.step_names import WAIT_STEP
 
-_NO_EXIT_CODE = "-1"
-
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
@@ -26,22 +24,17 @@ class StepResult:
 
     name: str
     phase: str
-    argo_message: str
-    """Argo's message, such as `main: Error (exit code 3): ...`."""
-    summary: str
-    """The status message that the step itself wrote as an output."""
+    argo_message: str  # such as `main: Error (exit code 3): ...`
+    summary: str  # the status message that the step itself wrote as an output
     decision: str
-    argo_node: Object = field(default_factory=dict, compare=False, repr=False)
-    """The Workflow node of the step's last attempt."""
-    pod_count: int = field(default=0, compare=False)
-    """The number of pods that Argo has started for this execution of the step."""
+    argo_node: Object = field(default_factory=dict, compare=False, repr=False)  # of the last attempt
+    pod_count: int = field(default=0, compare=False)  # the pods that Argo has started for this execution
 
 
 def read_steps(workflow: Object) -> list[StepResult]:
     """Return the latest result of each of the Workflow's steps, oldest first.
 
-    If `preflight` runs again, the results before it are dropped. A `preflight` for the workers alone does not drop the
-    control plane's results.
+    If `preflight` runs again, the results before it are dropped, unless it is for the workers alone.
     """
     steps: list[StepResult] = []
     for name, nodes in list_executions(workflow):
@@ -116,7 +109,7 @@ def has_failed_permanently(step: StepResult) -> bool:
     if get_str(step.argo_node, "phase") != "Failed":  # an attempt that ends as Error is always retried
         return False
 
-    exit_code = get_str(step.argo_node, "outputs", "exitCode") or _NO_EXIT_CODE
+    exit_code = get_str(step.argo_node, "outputs", "exitCode") or "-1"
     retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
     return exit_code not in retried_codes
 

@@ -39,14 +39,11 @@ from guards.shared.argo.step_names import (
 class Suspension:
     """A pause in a run: an active Argo Suspend node, or a `wait` step that waits for a window or a health check."""
 
-    template_name: str
-    """The name of the Argo template that is waiting."""
+    template_name: str  # of the Argo template that is waiting
     reason: str
-    wait_key: str
-    """The IDs of the requested approvals, or `rule=ID` for a timed wait."""
+    wait_key: str  # the IDs of the requested approvals, or `rule=ID` for a timed wait
     started_at: datetime | None
-    is_monitored: bool = False
-    """Whether the `wait` step monitors the cluster during the suspension. Older WorkflowTemplates lack that step."""
+    is_monitored: bool = False  # whether the `wait` step watches the cluster; older WorkflowTemplates lack that step
 
     @property
     def needs_approval(self) -> bool:
@@ -63,10 +60,7 @@ class Suspension:
 
     @property
     def spec_hash(self) -> str:
-        """Return the hash of all pool specs at the time this approval was requested.
-
-        It identifies the change to approve.
-        """
+        """The hash of all pool specs when the approval was requested, which identifies the change to approve."""
         return self.wait_key.partition(":")[0]
 
 
@@ -121,24 +115,6 @@ def can_suspend(workflow: Object) -> bool:
     return WAIT_STEP in names and WAITING_TEMPLATE in names
 
 
-def _is_suspend_node(node: Object) -> bool:
-    return get_str(node, "type") == "Suspend" and get_str(node, "templateName") in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE)
-
-
-def build_suspend_node(wait: Wait, run_uid: str, phase: str) -> Object:
-    """Build the Suspend node that Argo would create for a run that waits for a maintenance window or an approval.
-
-    Simulated runs use it in place of a real node.
-    """
-    inputs = {"reason": str(wait.finding), "key": wait.suspension_key, "run": run_uid}
-    return {
-        "type": "Suspend",
-        "templateName": WINDOW_TEMPLATE if wait.until else APPROVAL_TEMPLATE,
-        "phase": phase,
-        "inputs": {"parameters": [{"name": name, "value": value} for name, value in inputs.items()]},
-    }
-
-
 def read_given_approvals(workflow: Object, without: str = "") -> frozenset[str]:
     """Return the IDs of the approvals that operators have given by resuming the Workflow.
 
@@ -158,10 +134,7 @@ def read_given_approvals(workflow: Object, without: str = "") -> frozenset[str]:
 
 
 def find_requested_approval(workflow: Object) -> Approval | None:
-    """Return the approval that the run asked for in its most recent `wait` step, or None if it asked for none.
-
-    Raises Malformed.
-    """
+    """Return the approval that the run asked for in its latest `wait` step, or None. Raises Malformed."""
     node = _find_approval_of_latest_wait(list_argo_nodes(workflow))
     if node is None:
         return None
@@ -205,6 +178,10 @@ def _is_waiting_group(node: Object) -> bool:
     return get_str(node, "type") == "Steps" and get_str(node, "templateName") == WAITING_TEMPLATE
 
 
+def _is_suspend_node(node: Object) -> bool:
+    return get_str(node, "type") == "Suspend" and get_str(node, "templateName") in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE)
+
+
 def _is_approval(node: Object) -> bool:
     return get_str(node, "type") == "Suspend" and get_str(node, "templateName") == APPROVAL_TEMPLATE
 
@@ -212,3 +189,17 @@ def _is_approval(node: Object) -> bool:
 def _is_from_another_run(node: Object, workflow: Object) -> bool:
     """Return whether `argo resubmit --memoized` copied the node from another run."""
     return get_input(node, "run") != get_str(workflow, "metadata", "uid")
+
+
+def build_suspend_node(wait: Wait, run_uid: str, phase: str) -> Object:
+    """Build the Suspend node that Argo would create for a run that waits for a maintenance window or an approval.
+
+    Simulated runs use it in place of a real node.
+    """
+    inputs = {"reason": str(wait.finding), "key": wait.suspension_key, "run": run_uid}
+    return {
+        "type": "Suspend",
+        "templateName": WINDOW_TEMPLATE if wait.until else APPROVAL_TEMPLATE,
+        "phase": phase,
+        "inputs": {"parameters": [{"name": name, "value": value} for name, value in inputs.items()]},
+    }

@@ -20,18 +20,7 @@ from guards.shared.argo.step_names import SEMAPHORE_KEY
 from guards.shared.durations import format_duration
 from guards.shared.naming import LOCK_NAMESPACE
 
-MIN_REPORTED_WAIT = timedelta(seconds=3)
-"""The shortest delay that is reported as waiting for the `maxConcurrentClusters` semaphore.
-
-Argo may need a moment between two steps even if the semaphore is free.
-"""
-
-
-def _holders(workflow: Object, state: str, namespace: str, cluster: str) -> list[str]:
-    """Return the holders of the cluster's mutex that the Workflow lists under `state`: `holding` or `waiting`."""
-    key = f"{LOCK_NAMESPACE}/Mutex/{namespace}/{cluster}"
-    rows = get_list(workflow, "status", "synchronization", "mutex", state)
-    return [get_str(row, "holder") for row in rows if get_str(row, "mutex") == key]
+MIN_REPORTED_WAIT = timedelta(seconds=3)  # Argo may need a moment between two steps even if the semaphore is free
 
 
 def holds_mutex(workflow: Object, namespace: str, cluster: str) -> bool:
@@ -62,6 +51,13 @@ def holds_mutex_during_node(workflow: Object, node_name: str, namespace: str, cl
     return False
 
 
+def _holders(workflow: Object, state: str, namespace: str, cluster: str) -> list[str]:
+    """Return the holders of the cluster's mutex that the Workflow lists under `state`: `holding` or `waiting`."""
+    key = f"{LOCK_NAMESPACE}/Mutex/{namespace}/{cluster}"
+    rows = get_list(workflow, "status", "synchronization", "mutex", state)
+    return [get_str(row, "holder") for row in rows if get_str(row, "mutex") == key]
+
+
 def _encloses(outer: str, inner: str) -> bool:
     """Return whether the Argo node named `inner` is `outer` or lies below it, as `run[0].drain` lies below `run`."""
     return inner == outer or inner.startswith((f"{outer}.", f"{outer}[", f"{outer}("))
@@ -72,8 +68,7 @@ class QueuePeriod:
     """One period during which a run waited for the semaphore."""
 
     started_at: datetime
-    ended_at: datetime | None
-    """The time at which the run left the queue. None while it is still waiting."""
+    ended_at: datetime | None  # None while the run is still waiting
 
     def __str__(self) -> str:
         waited = f"waited {format_duration(self.ended_at - self.started_at)}" if self.ended_at else "is waiting"

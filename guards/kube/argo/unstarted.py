@@ -3,8 +3,6 @@
 If a pod's volume cannot be mounted, Argo shows no cause. It does show other causes, such as a failed image pull, but
 overwrites them with a timeout message at the pod's deadline. The pod's Kubernetes Events still have the cause, so this
 module copies it from there.
-
-A lowercase *node* is an entry in the Workflow's `status.nodes`, which tracks one step. It is not a Kubernetes Node.
 """
 
 import re

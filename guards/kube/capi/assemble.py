@@ -18,7 +18,6 @@ from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Ready, Snapshot, Topology
 from guards.kube.capi import machine_sets, topology
-from guards.kube.capi.conditions import MISSING_CONDITION
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
@@ -31,37 +30,24 @@ from guards.kube.capi.templates import describe_revert_values, template_fingerpr
 from guards.parameters import Role, Scope
 from guards.shared.values import Reference
 
-_COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))
-"""The fields that a ParsedMachine and a Machine both inherit from MachineFacts."""
-UNKNOWN_HEALTH = MachineHealth()
-"""The health status of a Machine that has no conditions."""
+_COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))  # ParsedMachine and Machine both inherit them
+UNKNOWN_HEALTH = MachineHealth()  # of a Machine that has no conditions
 
 
 @dataclass(frozen=True, slots=True)
 class ParsedObjects:
-    """The parsed Cluster API objects of one poll.
-
-    `control_plane` is None if the Cluster has no control plane of a supported kind, or if the run covers only the
-    workers.
-    """
+    """The parsed Cluster API objects of one poll."""
 
     cluster: ClusterFacts
-    control_plane: ParsedPool | None
+    control_plane: ParsedPool | None  # None if its kind is unsupported, or if the run covers only the workers
     deployments: tuple[ParsedPool, ...]
     machine_sets: tuple[ParsedPool, ...]
     machines: tuple[ParsedMachine, ...]
-    talos_config_hashes: Mapping[str, Fingerprints]
-    """The field hashes of each TalosConfig, by its name."""
-    source_templates: Mapping[Reference, Reference | None]
-    """The template that each infrastructure machine was cloned from, or None if it does not record one."""
+    talos_config_hashes: Mapping[str, Fingerprints]  # by the TalosConfig's name
+    source_templates: Mapping[Reference, Reference | None]  # what each infrastructure machine was cloned from
     health_checks: tuple[ParsedHealthCheck, ...] = ()
-    unknown_template_reasons: tuple[str, ...] = ()
-    """The reasons why the templates of some control-plane machines cannot be determined."""
-    machine_events: Mapping[str, MachineEvent] | None = None
-    """The control-plane provider's Kubernetes Event about each Machine, by Machine name.
-
-    None if Events cannot be read.
-    """
+    unknown_template_reasons: tuple[str, ...] = ()  # why the templates of some control-plane machines are unknown
+    machine_events: Mapping[str, MachineEvent] | None = None  # by Machine name; None if Events cannot be read
 
 
 class _Membership(NamedTuple):
@@ -70,6 +56,16 @@ class _Membership(NamedTuple):
     pool: str = ""
     outdated_reasons: tuple[str, ...] = ()
     orphan_reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class _WorkerOwners:
+    """The Cluster's MachineDeployments and MachineSets, indexed by UID."""
+
+    deployments: Mapping[str, ParsedPool]
+    sets: Mapping[str, ParsedPool]
+    sets_by_deployment: Mapping[str, list[ParsedPool]]
+    outdated: machine_sets.OutdatedReasons
 
 
 def assemble_snapshot(objects: ParsedObjects, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
@@ -109,18 +105,6 @@ def _version_notes(objects: ParsedObjects, is_legacy_capi: bool) -> Iterator[str
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
             "upgrade to see deleting and provisioning states"
         )
-
-
-@dataclass(frozen=True, slots=True)
-class _WorkerOwners:
-    """The Cluster's MachineDeployments and MachineSets, indexed by UID."""
-
-    deployments: Mapping[str, ParsedPool]
-    sets: Mapping[str, ParsedPool]
-    sets_by_deployment: Mapping[str, list[ParsedPool]]
-    """The MachineSets of each MachineDeployment, by the MachineDeployment's UID."""
-    outdated: machine_sets.OutdatedReasons
-    """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
 
 
 def _build_machine(
@@ -204,7 +188,6 @@ def _assess_control_plane(objects: ParsedObjects, now: datetime) -> Assessment:
 
 
 def _build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects, assessment: Assessment) -> Pool:
-    """Build the control plane's Pool from its parsed object and its adapter's assessment."""
     adapter = _adapter_for(control_plane)
     state = control_plane.control_plane_state
     infrastructure = state.infrastructure
@@ -244,8 +227,8 @@ def _is_remediation_requested(machine: ParsedMachine, control_plane: ParsedPool)
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
     if not machine.control_plane_machine or not _is_member_of(machine, control_plane):
         return False
-    health_check = machine.control_plane_machine.conditions.get("HealthCheckSucceeded", MISSING_CONDITION)
-    remediation = machine.control_plane_machine.conditions.get("OwnerRemediated", MISSING_CONDITION)
+    health_check = machine.control_plane_machine.condition("HealthCheckSucceeded")
+    remediation = machine.control_plane_machine.condition("OwnerRemediated")
     return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
@@ -266,12 +249,7 @@ def _index_worker_owners(objects: ParsedObjects, now: datetime) -> _WorkerOwners
     outdated: dict[str, tuple[str, ...]] = {}
     for uid, deployment in deployments.items():
         outdated |= machine_sets.find_outdated_reasons(deployment, sets_by_deployment[uid], now)
-    return _WorkerOwners(
-        deployments=deployments,
-        sets=sets,
-        sets_by_deployment=sets_by_deployment,
-        outdated=outdated,
-    )
+    return _WorkerOwners(deployments, sets, sets_by_deployment, outdated)
 
 
 def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_topology: Topology | None) -> Pool:

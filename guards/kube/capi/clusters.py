@@ -20,7 +20,6 @@ from guards.shared.naming import KEY_PREFIX
 
 
 def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
-    """Parse the fields of a Cluster object that the rollout rules use."""
     connection = get_condition(cluster, CONDITIONS_PATH[version], "RemoteConnectionProbe")
     has_initialized_condition = _has_initialized_condition(cluster, version)
     control_plane = parse_reference(cluster, "spec", "controlPlaneRef")
@@ -35,7 +34,9 @@ def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
         deleting=is_deleting(cluster),
         rollout_annotations=_rollout_annotations(cluster),
         control_plane_ref=control_plane if has_control_plane else None,
-        control_plane_initialized=_has_initialized_flag(cluster) or has_initialized_condition,
+        control_plane_initialized=(
+            get_bool(cluster, "status", "initialization", "controlPlaneInitialized") or has_initialized_condition
+        ),
         remote_connection_status=connection.status,
         remote_connection_message=flatten_message(connection.message),
         failure_domains=_control_plane_domains(cluster, version),
@@ -50,10 +51,6 @@ def _has_initialized_condition(cluster: Object, version: str) -> bool:
     # At v1beta1, ControlPlaneInitialized may appear only among the legacy conditions.
     paths = (CONDITIONS_PATH[version], LEGACY_CONDITIONS_PATH[version])
     return any(get_condition(cluster, path, "ControlPlaneInitialized").status is Ready.TRUE for path in paths)
-
-
-def _has_initialized_flag(cluster: Object) -> bool:
-    return get_bool(cluster, "status", "initialization", "controlPlaneInitialized")
 
 
 def _rollout_annotations(cluster: Object) -> dict[str, str]:

@@ -33,19 +33,11 @@ LEGACY_CONDITIONS_PATH = {
 The Ready condition in that list reflects neither the Node's health nor a deletion.
 """
 
-MAX_REASON_CHARS = 200
-"""The maximum number of characters kept from a condition's message."""
-MAX_CAUSE_CHARS = 320
-"""The maximum length of a cause in characters.
-
-The longest MachineSet preflight message (version skew) has about 230.
-"""
-BOOTSTRAP_CONDITIONS = ("BootstrapConfigReady", "BootstrapReady")
-"""The same condition under its v1beta2 name and its v1beta1 name."""
-_FLATTEN_INPUT_FACTOR = 8
-"""How many times the output limit is read from a message, which shrinks when its whitespace is collapsed."""
-_PREAMBLE = ""
-"""The key in a parsed Ready message for the text before the first condition type."""
+MAX_REASON_CHARS = 200  # kept from a condition's message
+MAX_CAUSE_CHARS = 320  # the longest MachineSet preflight message (version skew) has about 230
+BOOTSTRAP_CONDITIONS = ("BootstrapConfigReady", "BootstrapReady")  # one condition, by its v1beta2 and v1beta1 names
+_FLATTEN_INPUT_FACTOR = 8  # how many times the limit is read from a message, which shrinks as whitespace collapses
+_PREAMBLE = ""  # the key in a parsed Ready message for the text before the first condition type
 _BULLET = re.compile(r"^ *\* ", re.MULTILINE)
 _SUMMARY_ENTRY = re.compile(r"^\* ([\w./-]+):", re.MULTILINE)
 
@@ -116,10 +108,7 @@ def flatten_message(message: str, limit: int = MAX_CAUSE_CHARS) -> str:
 
 
 def parse_summary(message: str) -> dict[str, str]:
-    """Split the message of a Ready condition by condition type.
-
-    It has lines such as `* NodeHealthy: ...`. Any text before the first of them is stored under `_PREAMBLE`.
-    """
+    """Split the message of a Ready condition by condition type."""
     parts = [_PREAMBLE, *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
     entries = zip(parts[::2], parts[1::2], strict=True)
     return {condition_type: detail.strip().removeprefix("* ") for condition_type, detail in entries}
@@ -138,7 +127,7 @@ def summary_lines(message: str) -> Iterator[str]:
 
 
 def scaling_blocked_reason(pool: Object, version: str) -> str:
-    """Return why a pool or MachineSet cannot create Machines: a preflight check, a missing template or an error."""
+    """Return why a pool or MachineSet cannot create Machines, such as a failed preflight check, or ""."""
     scaling = get_condition(pool, CONDITIONS_PATH[version], "ScalingUp")
     cause = ""
     if scaling.status is not Ready.UNKNOWN:

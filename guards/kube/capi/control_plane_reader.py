@@ -40,13 +40,8 @@ class ControlPlaneReader:
 
     cluster: ManagementCluster
     cache: ObjectCache
-    adapter: Adapter | None = None
-    """The adapter for the control-plane provider that was last detected. The next poll tries it first.
-
-    It is reset whenever a poll lists all objects again.
-    """
-    last_generation: int | None = None
-    """The control plane's generation at the last poll."""
+    adapter: Adapter | None = None  # the one last detected, which the next poll tries first; a full relist resets it
+    last_generation: int | None = None  # the control plane's, at the last poll
 
     def read(self, reference: Reference | None, parameters: Parameters) -> rows.ParsedPool | None:
         """Read the control plane at the first API version that is served, and remember that version's adapter.
@@ -114,8 +109,7 @@ def read_machine_events(
 ) -> dict[str, MachineEvent] | None:
     """Return, for each control-plane Machine, the provider's newest Kubernetes Event about why its deletion is delayed.
 
-    The keys are Machine names. No request is sent unless some Machine needs an explanation. Return None if listing them
-    is forbidden. Raises KubeError.
+    No request is sent unless some Machine needs an explanation. None if listing Events is forbidden. Raises KubeError.
     """
     names_by_uid_and_reason = {}
     for machine in machines:
@@ -155,25 +149,18 @@ def _last_seen(event: Object) -> datetime:
 class MachineOrigins:
     """What the control-plane machines were made from."""
 
-    source_templates: Mapping[Reference, Reference | None] = field(default_factory=dict)
-    """The template that each infrastructure machine was cloned from, or None if it does not record one."""
-    config_hashes: Mapping[str, Fingerprints] = field(default_factory=dict)
-    """The field hashes of each TalosConfig, by its name."""
-    unknown_reasons: tuple[str, ...] = ()
-    """Why some templates or configs could not be read."""
+    source_templates: SourceTemplates = field(default_factory=dict)
+    config_hashes: Mapping[str, Fingerprints] = field(default_factory=dict)  # by the TalosConfig's name
+    unknown_reasons: tuple[str, ...] = ()  # why some templates or configs could not be read
 
 
 @dataclass
 class InfrastructureReader:
-    """Reads infrastructure machines for one run.
-
-    Raises guards.kube.errors only for general failures, such as an outage.
-    """
+    """Reads infrastructure machines for one run. Raises KubeError only for general failures, such as an outage."""
 
     cache: ObjectCache
     _readable_kinds: set[Kind] = field(default_factory=set)
     _forbidden_errors: dict[Kind, str] = field(default_factory=dict)
-    """The error message for each kind that RBAC does not allow reading."""
 
     def clear_forbidden_errors(self) -> None:
         """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
@@ -233,8 +220,7 @@ class InfrastructureReader:
     def _check_permissions(self, kind: Kind) -> None:
         """Raise _UnreadableKind unless RBAC allows reading this kind.
 
-        A positive answer is cached until a read is denied. A denial is cached until the next periodic relist of all
-        kinds.
+        A positive answer is cached until a read is denied, and a denial until the next periodic relist of all kinds.
         """
         if kind in self._readable_kinds:
             return
@@ -268,8 +254,12 @@ def read_origins(
     references = [member.infrastructure_ref for member in members]
     source_templates, unknown_reasons = reader.find_source_templates([future_machine, *references])
 
+    # The cache asks for each object's name and its key in the result. A config's key is its name.
+    names = [member.bootstrap_config_name for member in members if member.bootstrap_config_name]
     try:
-        config_hashes = _read_config_hashes(reader.cache, adapter.bootstrap, members)
+        config_hashes = reader.cache.list_or_fetch(
+            adapter.bootstrap, rows.parse_talos_config, {name: name for name in names}
+        )
     except NotServed as error:
         oldest_adapter = registry.adapters_for_kind(adapter.kind.name)[-1]
         if adapter is oldest_adapter:
@@ -280,17 +270,8 @@ def read_origins(
     return MachineOrigins(source_templates, config_hashes, unknown_reasons)
 
 
-def _read_config_hashes(cache: ObjectCache, kind: Kind, machines: list[ParsedMachine]) -> dict[str, Fingerprints]:
-    names = [machine.bootstrap_config_name for machine in machines if machine.bootstrap_config_name]
-    # The cache asks for each object's name and its key in the result. A config's key is its name.
-    return cache.list_or_fetch(kind, rows.parse_talos_config, {name: name for name in names})
-
-
 class _UnreadableKind(Exception):
-    """Raised if the objects of an infrastructure machine kind, such as MetalMachine, cannot be read.
-
-    The message gives the reason.
-    """
+    """The objects of an infrastructure machine kind, such as MetalMachine, cannot be read. The message says why."""
 
 
 def _not_served_message(kind: Kind, error: NotServed) -> str:

@@ -15,16 +15,14 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, EVENT, EVENTS_GROUP, MACHINE, Kind
 from guards.kube.errors import KubeError
 from guards.kube.fields import require_str
-from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Parameters
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable, truncate_bytes
 
-MAX_NOTE_BYTES = 1_024
-"""The maximum size in bytes of an Event's note that the API server accepts."""
+MAX_NOTE_BYTES = 1_024  # the API server's limit for an Event's note
 REPORTER = "capi-rollout"
-_MAX_INSTANCE_CHARS = 128
-"""The API server's limit for an Event's `reportingInstance`."""
+_MAX_INSTANCE_CHARS = 128  # its limit for `reportingInstance`
 _SHORT_UID_CHARS = 8
 
 
@@ -40,11 +38,7 @@ class _Subject(NamedTuple):
 class _Content:
     """The fields of an Event that say what has happened."""
 
-    key: str
-    """A stable identifier of what the Kubernetes Event reports.
-
-    It becomes part of the Event's name, so that creating the same Event twice fails with AlreadyExists.
-    """
+    key: str  # stable, and part of the Event's name, so that creating the same Event twice fails with AlreadyExists
     action: str
     reason: str
     note: str
@@ -106,35 +100,28 @@ def _create_event(
 ) -> None:
     """Create an Event, and ignore any API error."""
     namespace = parameters.cluster_namespace
+    instance = f"{parameters.workflow_namespace}/{parameters.workflow_name}"
     try:
-        regarding = _build_reference(subject, cluster.served_version(subject.kind), namespace)
-        cluster.create(EVENT, namespace, _build_event(clock, parameters, regarding, content))
+        regarding = {
+            "apiVersion": f"{subject.kind.group}/{cluster.served_version(subject.kind)}",
+            "kind": subject.kind.name,
+            "namespace": namespace,
+            "name": subject.name,
+            "uid": subject.uid,
+        }
+        event = {
+            "apiVersion": f"{EVENTS_GROUP}/{EVENT.versions[0]}",
+            "kind": EVENT.name,
+            "metadata": {"name": f"capi-rollout-{content.key}", "namespace": namespace},
+            "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
+            "reportingController": REPORTER,
+            "reportingInstance": instance[:_MAX_INSTANCE_CHARS],
+            "action": content.action,
+            "reason": content.reason,
+            "type": "Warning" if content.warning else "Normal",
+            "regarding": regarding,
+            "note": truncate_bytes(printable(content.note, MAX_NOTE_BYTES), MAX_NOTE_BYTES),
+        }
+        cluster.create(EVENT, namespace, event)
     except KubeError:
         return
-
-
-def _build_reference(subject: _Subject, version: str, namespace: str) -> Object:
-    return {
-        "apiVersion": f"{subject.kind.group}/{version}",
-        "kind": subject.kind.name,
-        "namespace": namespace,
-        "name": subject.name,
-        "uid": subject.uid,
-    }
-
-
-def _build_event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
-    instance = f"{parameters.workflow_namespace}/{parameters.workflow_name}"
-    return {
-        "apiVersion": f"{EVENTS_GROUP}/{EVENT.versions[0]}",
-        "kind": EVENT.name,
-        "metadata": {"name": f"capi-rollout-{content.key}", "namespace": parameters.cluster_namespace},
-        "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
-        "reportingController": REPORTER,
-        "reportingInstance": instance[:_MAX_INSTANCE_CHARS],
-        "action": content.action,
-        "reason": content.reason,
-        "type": "Warning" if content.warning else "Normal",
-        "regarding": regarding,
-        "note": truncate_bytes(printable(content.note, MAX_NOTE_BYTES), MAX_NOTE_BYTES),
-    }

@@ -15,8 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 _HASH_CHARS = 32  # 128 bits
-SHORT_HASH_CHARS = 8
-"""The number of characters of a fingerprint that a message shows."""
+SHORT_HASH_CHARS = 8  # shown in a message
 _KUBEADM_FIELDS_WITHOUT_ROLLOUT = (
     ("clusterConfiguration", "controlPlaneEndpoint"),
     ("clusterConfiguration", "dns"),
@@ -35,14 +34,8 @@ class Fingerprints:
     `empty_paths` lists the empty fields for callers that need to match the provider.
     """
 
-    hash_by_field: Mapping[str, str]
-    """The hash of each field's value, by field name. Fields that are absent, null or empty are left out."""
-    empty_paths: frozenset[str] = field(default=frozenset(), compare=False)
-    """The names of the TalosConfigSpec's fields that are present but empty.
-
-    They matter because the Talos provider's Go code treats an empty list, or a pointer to an empty object, as different
-    from an absent one.
-    """
+    hash_by_field: Mapping[str, str]  # without the fields that are absent, null or empty
+    empty_paths: frozenset[str] = field(default=frozenset(), compare=False)  # the fields that are present but empty
 
 
 def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
@@ -105,8 +98,7 @@ def _without_empty_fields(value: Any) -> Any:
 def _normalize_patches(value: Any) -> Any:
     """Normalize a list of JSON patches for comparison.
 
-    An empty `op` or `path` counts as absent, as in the provider's Go struct. In `value`, which is raw JSON, "", [] and
-    {} are kept.
+    An empty `op` or `path` counts as absent, as in the provider's Go struct. The raw JSON in `value` keeps "", [], {}.
     """
     if not isinstance(value, list):
         return value
@@ -123,8 +115,7 @@ def _normalize_patch(patch: Any) -> Any:
 def _empty_paths(value: Any, path: str) -> Iterator[str]:
     """Yield the paths of the empty values that the provider distinguishes from absent ones.
 
-    These are all empty lists, and the empty objects under `imageFactory`, which are pointers in the provider's Go
-    struct.
+    These are all empty lists, and the empty objects under `imageFactory`, which are pointers in its Go struct.
     """
     is_pointer = _top_level_field(path) == "imageFactory"
     if value == [] or (is_pointer and value == {}):
@@ -135,10 +126,7 @@ def _empty_paths(value: Any, path: str) -> Iterator[str]:
 
 
 def talos_config_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
-    """Compare two Talos configs by the hashes of their fields, and describe each field that differs.
-
-    Example: `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`.
-    """
+    """Describe each field that differs, as in `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`."""
     return [
         f"controlPlaneConfig.{name} {_short_hash(actual, name)}, wanted {_short_hash(desired, name)}"
         for name in sorted({*actual.hash_by_field, *desired.hash_by_field})
@@ -151,11 +139,7 @@ def _short_hash(fingerprints: Fingerprints, name: str) -> str:
 
 
 def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> set[str]:
-    """Return the Talos config fields that are empty in one of the two configs and absent from the other.
-
-    The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `actual` and
-    `desired` would miss that difference.
-    """
+    """Return the Talos config fields that are empty in one of the two configs and absent from the other."""
     empty_in_one = actual.empty_paths ^ desired.empty_paths
     # If the hashes differ, the field has really changed, and `talos_config_differences` reports it.
     return {path for path in empty_in_one if _field_hash(actual, path) == _field_hash(desired, path)}

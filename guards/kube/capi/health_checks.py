@@ -14,11 +14,9 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_go_seconds
 from guards.shared.labels import Selector
 
-DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)
-"""Cluster API's default node startup timeout, which applies if the field is absent."""
+DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)  # Cluster API's, if the field is absent
 _MAX_QUOTED_CHARS = 40
-_READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")
-"""The conditions that cease to be True while a machine reboots."""
+_READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")  # these cease to be True while a machine reboots
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,11 +25,9 @@ class ParsedHealthCheck:
 
     name: str
     cluster_name: str
-    startup_timeout: timedelta | None
-    """How long a new Machine may lack a Node before it is remediated. None if there is no limit."""
+    startup_timeout: timedelta | None  # how long a new Machine may lack a Node; None if there is no limit
     selector: Selector
-    unhealthy_timeout: timedelta | None = None
-    """The shortest timeout among the conditions that a reboot would trigger. None if there is no such condition."""
+    unhealthy_timeout: timedelta | None = None  # the shortest among the conditions that a reboot would trigger
 
 
 def parse_health_check(health_check: Object, version: str) -> ParsedHealthCheck:
@@ -101,10 +97,7 @@ def selects_machine(check: ParsedHealthCheck, labels: Mapping[str, str]) -> bool
 def match_health_checks(
     rows: Iterable[ParsedHealthCheck], cluster: str, machines: Iterable[tuple[str, Mapping[str, str]]]
 ) -> tuple[MachineHealthCheck, ...]:
-    """Return this Cluster's MachineHealthChecks, each with the Machines that it selects.
-
-    `machines` holds (name, labels) pairs.
-    """
+    """Return this Cluster's MachineHealthChecks, each with those of the (name, labels) `machines` that it selects."""
     candidates = list(machines)
     checks = []
     for row in sorted(rows, key=lambda row: row.name):

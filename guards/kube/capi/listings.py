@@ -43,7 +43,6 @@ class ObjectCache:
 
     @property
     def cached_kinds(self) -> frozenset[Kind]:
-        """Return the kinds that are cached."""
         return frozenset(self._cache)
 
     def invalidate(self, kinds: Iterable[Kind]) -> None:
@@ -63,10 +62,7 @@ class ObjectCache:
         return _parse_object(parse, item, read_api_version(item, kind))
 
     def list_all(self, kind: Kind, parse: ObjectParser[T], labels: str | None = None) -> list[T]:
-        """Return the parsed objects of a kind from the cache, listing them first if needed.
-
-        If `labels` is None, use the Cluster's label selector.
-        """
+        """Return the rows of a kind, listing them if they are not cached. `labels` defaults to the Cluster's."""
         selector = self._labels if labels is None else labels
         return self.get_or_load(kind, lambda: self._list(kind, parse, selector))
 

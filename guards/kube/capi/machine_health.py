@@ -45,11 +45,7 @@ _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret"
 _FLAG_IS_FALSE = re.compile(r"\w+ status\.[\w.]+ is false")
 """The pattern of the placeholder message that Cluster API writes while a provider reports no condition."""
 
-SAME_MOMENT_TOLERANCE = timedelta(seconds=10)
-"""Two timestamps that are at most this far apart count as the same moment.
-
-The period is too short for a Node to become Ready, receive data and fail again.
-"""
+SAME_MOMENT_TOLERANCE = timedelta(seconds=10)  # too short for a Node to become Ready, receive data and fail again
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +55,7 @@ class MachineHealth:
     ready_condition: Condition = MISSING_CONDITION
     available_status: Ready = Ready.UNKNOWN
     is_status_stale: bool = False
-    is_connection_down: bool = False
-    """Whether the status is stale because Cluster API has lost its connection to the workload cluster."""
+    is_connection_down: bool = False  # it is stale because Cluster API has lost the workload cluster
 
 
 def read_health(machine: Object, path: tuple[str, ...]) -> MachineHealth:
@@ -77,10 +72,7 @@ def read_health(machine: Object, path: tuple[str, ...]) -> MachineHealth:
 
 
 def read_legacy_health(machine: Object) -> MachineHealth:
-    """Return the Machine's health according to its NodeHealthy condition.
-
-    This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
-    """
+    """Return the health according to NodeHealthy. Before Cluster API 1.9, the Ready condition ignores the Node."""
     node_healthy = get_condition(machine, LEGACY_CONDITIONS_PATH["v1beta1"], "NodeHealthy")
     return _build_health(machine, ready=node_healthy, node_healthy=node_healthy, available=node_healthy.status)
 
@@ -95,10 +87,7 @@ def _build_health(machine: Object, ready: Condition, node_healthy: Condition, av
 
     is_stale = bool(unseen_reasons) or (_is_unreconciled(machine) and ready.is_present)
     return MachineHealth(
-        ready_condition=ready,
-        available_status=available,
-        is_status_stale=is_stale,
-        is_connection_down="ConnectionDown" in unseen_reasons,
+        ready, available, is_status_stale=is_stale, is_connection_down="ConnectionDown" in unseen_reasons
     )
 
 
@@ -199,10 +188,7 @@ def not_ready_cause(machine: Object, version: str, limit: int = MAX_CAUSE_CHARS)
 
 
 def _first_condition(machine: Object, version: str, *condition_types: str) -> Condition:
-    """Look up the `condition_types` in order, and return the first condition that the Machine has.
-
-    The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
-    """
+    """Return the first of these conditions that the Machine has. Without v1beta2 conditions, search the legacy ones."""
     path = CONDITIONS_PATH[version]
     if not get_list(machine, *path):
         path = LEGACY_CONDITIONS_PATH[version]

@@ -25,10 +25,15 @@ from guards.kube.capi.conditions import (
 from guards.kube.capi.control_planes.adapter import ControlPlaneMachine
 from guards.kube.capi.machine_health import (
     MachineHealth,
+    bootstrap_pending_reason,
     find_remediation_blockers,
+    infrastructure_unready_reason,
     is_failing,
+    is_infrastructure_unready,
     is_kubelet_silent,
+    missing_node_cause,
     node_ready_condition,
+    not_ready_cause,
     read_health,
     read_legacy_health,
     was_never_available,
@@ -62,8 +67,7 @@ FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 A transition within this time is assumed to be the initial value. A later one may be a real change, such as the end of a
 pause.
 """
-MAX_DELETION_CHARS = 600
-"""The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
+MAX_DELETION_CHARS = 600  # kept from a deletion's message; that of a drain lists pods and budgets
 _TALOS_OS_IMAGE = re.compile(r"Talos \((v\d{1,4}\.\d{1,4}\.[-\w.]{1,60})\)")
 
 _DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
@@ -78,16 +82,9 @@ class ParsedMachine(MachineFacts):
     cluster_name: str
     is_control_plane: bool
     owner: Owner
-    """The kind and UID of the Machine's controller. Both are empty if it has none."""
-    health: MachineHealth | None
-    """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions."""
-    legacy_health: MachineHealth | None
-    """The Machine's health according to its legacy v1beta1 conditions.
-
-    Set only if the Machine was read at v1beta1 and has no v1beta2-style conditions.
-    """
+    health: MachineHealth | None  # from its v1beta2-style conditions; None if it has none
+    legacy_health: MachineHealth | None  # only if it was read at v1beta1 and has no v1beta2-style conditions
     has_only_legacy_conditions: bool
-    """Whether the Machine has legacy v1beta1 conditions, but no v1beta2-style ones."""
     infrastructure_ref: Reference
     labels: Mapping[str, str]
     control_plane_machine: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
@@ -112,9 +109,7 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
     deleting_condition = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
     node_name = get_str(machine, "status", "nodeRef", "name")
     talos = _TALOS_OS_IMAGE.fullmatch(get_str(machine, "status", "nodeInfo", "osImage"))
-    infrastructure_ready = _is_provisioned(machine, version) and not machine_health.is_infrastructure_unready(
-        machine, version
-    )
+    infrastructure_ready = _is_provisioned(machine, version) and not is_infrastructure_unready(machine, version)
 
     is_control_plane = get_label(machine, CONTROL_PLANE_LABEL) is not None
     role: Role = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
@@ -147,9 +142,7 @@ def parse_machine(machine: Object, version: str, required_conditions: tuple[str,
         has_only_legacy_conditions=has_only_legacy_conditions,
         node_name=node_name,
         talos_version=talos[1] if talos else "",
-        waiting_for_node_message=""
-        if node_name
-        else machine_health.missing_node_cause(machine, version, MAX_REASON_CHARS),
+        waiting_for_node_message="" if node_name else missing_node_cause(machine, version, MAX_REASON_CHARS),
         infrastructure_ready=infrastructure_ready,
         awaits_bootstrap_data=awaits_bootstrap_data,
         not_ready_message=_why_not_ready(
@@ -200,7 +193,6 @@ def _was_node_never_ready(machine: Object, node_ready: Condition, *, was_updated
 
 
 def _parse_control_plane_machine(machine: Object, version: str) -> ControlPlaneMachine:
-    """Parse the fields of a control-plane Machine that the provider's adapter needs."""
     return ControlPlaneMachine(
         name=require_str(machine, "metadata", "name"),
         created_at=creation_time(machine),
@@ -219,10 +211,10 @@ def _parse_control_plane_machine(machine: Object, version: str) -> ControlPlaneM
 def _why_not_ready(machine: Object, version: str, *, awaits_bootstrap_data: bool, infrastructure_ready: bool) -> str:
     """Return the cause at the first stage that is incomplete: bootstrap data, infrastructure, then the Node."""
     if awaits_bootstrap_data:
-        return machine_health.bootstrap_pending_reason(machine, version)
+        return bootstrap_pending_reason(machine, version)
     if not infrastructure_ready:
-        return machine_health.infrastructure_unready_reason(machine, version)
-    return machine_health.not_ready_cause(machine, version)
+        return infrastructure_unready_reason(machine, version)
+    return not_ready_cause(machine, version)
 
 
 def _describe_deletion(deleting: Condition) -> str:
@@ -272,10 +264,7 @@ def _read_hostnames(machine: Object) -> tuple[str, ...]:
 
 
 def _read_ip_addresses(machine: Object) -> Iterator[str]:
-    """Return the Machine's IP addresses, internal ones first.
-
-    Entries that are not IPs are omitted, as they are never queried.
-    """
+    """Return the Machine's IP addresses, internal ones first. Other entries are omitted, as they are never queried."""
     internal = _addresses_of_type(machine, "InternalIP")
     external = _addresses_of_type(machine, "ExternalIP")
     return filter(is_ip, internal + external)

@@ -8,7 +8,6 @@ MachineDeployments are stale: a worker has left, or has an owner that the cache 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Ready, Snapshot
 from guards.core.readings import CheckReading
@@ -47,58 +46,21 @@ Watches select objects by the cluster-name label, so they may miss a Cluster or 
 """
 
 
-class WorkerObjects(NamedTuple):
-    machine_sets: tuple[rows.ParsedPool, ...] = ()
-    deployments: tuple[rows.ParsedPool, ...] = ()
-
-
-class WorkerReader:
-    """Reads the owners of one Cluster's worker Machines, poll after poll."""
-
-    def __init__(self, cache: ObjectCache) -> None:
-        self._cache = cache
-        self._worker_uids: frozenset[str] = frozenset()
-        """The UIDs of the worker Machines at the last poll, except those being deleted."""
-
-    def read(self, machines: list[ParsedMachine]) -> WorkerObjects:
-        """Return the MachineSets and MachineDeployments, from the cache unless `machines` show that it is stale."""
-        workers = [machine for machine in machines if not machine.is_control_plane]
-        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
-        departed_uids = self._worker_uids - worker_uids
-        if departed_uids:
-            # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
-            self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
-        self._worker_uids = worker_uids
-
-        set_uids = {row.owner.uid for row in machines if row.owner.kind == MACHINE_SET.name}
-        sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
-        deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
-        deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
-        return WorkerObjects(machine_sets=tuple(sets), deployments=tuple(deployments))
-
-
 @dataclass
 class Observer:
-    """Polls one Cluster's objects for one run and returns them as a Snapshot.
-
-    Not thread-safe. API failures raise the exceptions defined in guards.kube.errors.
-    """
+    """Polls one Cluster's objects for one run and returns them as a Snapshot. Not thread-safe; raises KubeError."""
 
     cluster: ManagementCluster
     clock: Clock
     parameters: Parameters
-    get_check_readings: Callable[[], Mapping[Check, CheckReading]] = dict
-    """A function that returns the latest result of each of the user's checks."""
+    get_check_readings: Callable[[], Mapping[Check, CheckReading]] = dict  # the latest results of the user's checks
     shared_health_checks: dict[str, list[ParsedHealthCheck]] | None = field(default=None, kw_only=True)
     """A cache of MachineHealthChecks by namespace, for a caller that polls many Clusters once each.
 
     No label selects the MachineHealthChecks of one Cluster, so each Observer would otherwise list the same objects.
     """
     rate_limiter: RateLimiter = field(init=False)
-    """The rate limiter for polls that are triggered by watch events.
-
-    Its burst allowance is refilled whenever a machine makes progress.
-    """
+    """Limits the polls that watch events trigger. Its burst is refilled whenever a machine makes progress."""
     _fully_relisted_at: datetime | None = None
     _watched_kinds: frozenset[Kind] = frozenset()
     _disrupted_scopes: frozenset[Scope] = frozenset()
@@ -107,12 +69,11 @@ class Observer:
     Their pools are read even if the run does not roll them out. For example, a workers-only run also reads the control
     plane once a control-plane machine is down.
     """
-    _unreadable_pools_note: str = ""
-    """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
+    _unreadable_pools_note: str = ""  # the API error that prevents reading the pools outside this run's scope
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
     _control_plane_reader: ControlPlaneReader = field(init=False)
-    _worker_reader: WorkerReader = field(init=False)
+    _worker_uids: frozenset[str] = field(default=frozenset(), init=False)  # at the last poll, without deleting ones
     _infrastructure_reader: InfrastructureReader = field(init=False)
 
     def __post_init__(self) -> None:
@@ -120,7 +81,6 @@ class Observer:
         namespace = self.parameters.cluster_namespace
         self._cache = ObjectCache(self.cluster, namespace, self._label_selector, self.rate_limiter)
         self._control_plane_reader = ControlPlaneReader(self.cluster, self._cache)
-        self._worker_reader = WorkerReader(self._cache)
         self._infrastructure_reader = InfrastructureReader(self._cache)
 
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
@@ -158,10 +118,7 @@ class Observer:
 
     @property
     def polled_kinds(self) -> frozenset[Kind]:
-        """Return the Kubernetes kinds that the last poll read.
-
-        Pass them to `poll` to force a fresh list of each one.
-        """
+        """The kinds that the last poll read. Pass them to `poll` to force a fresh list of each one."""
         return self._cache.cached_kinds
 
     def _invalidate_cache(self, changed: Iterable[Kind], now: datetime) -> None:
@@ -215,12 +172,15 @@ class Observer:
             events = read_machine_events(self.cluster, self.parameters.cluster_namespace, adapter, machines)
             origins = read_origins(self._infrastructure_reader, adapter, control_plane, machines)
 
-        workers = self._worker_reader.read(machines) if Scope.WORKERS in scopes else WorkerObjects()
+        machine_sets: list[rows.ParsedPool] = []
+        deployments: list[rows.ParsedPool] = []
+        if Scope.WORKERS in scopes:
+            machine_sets, deployments = self._read_worker_owners(machines)
         return ParsedObjects(
             cluster=cluster_facts,
             control_plane=control_plane,
-            deployments=workers.deployments,
-            machine_sets=workers.machine_sets,
+            deployments=tuple(deployments),
+            machine_sets=tuple(machine_sets),
             machines=tuple(machines),
             talos_config_hashes=origins.config_hashes,
             source_templates=origins.source_templates,
@@ -228,6 +188,22 @@ class Observer:
             machine_events=events,
             health_checks=tuple(self._list_health_checks()),
         )
+
+    def _read_worker_owners(self, machines: list[ParsedMachine]) -> tuple[list[rows.ParsedPool], list[rows.ParsedPool]]:
+        """Return the MachineSets and MachineDeployments, from the cache unless `machines` show that it is stale."""
+        workers = [machine for machine in machines if not machine.is_control_plane]
+        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
+        departed_uids = self._worker_uids - worker_uids
+        if departed_uids:
+            # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
+            self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
+        self._worker_uids = worker_uids
+
+        set_uids = {row.owner.uid for row in machines if row.owner.kind == MACHINE_SET.name}
+        sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
+        deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
+        deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
+        return sets, deployments
 
     def _list_health_checks(self) -> list[ParsedHealthCheck]:
         namespace = self.parameters.cluster_namespace

@@ -8,7 +8,7 @@ a word such as `token=`, and long words. Field paths stay, because they tell the
 
 import re
 
-_MAX_REDACTION_INPUT_CHARS = 640  # twice `causes.MAX_CAUSE_CHARS`
+_MAX_REDACTION_INPUT_CHARS = 640  # twice `conditions.MAX_CAUSE_CHARS`
 """How much of a line is searched for secrets. The rest is dropped, which bounds the work on a huge message."""
 _SENSITIVE_TEXT = re.compile(
     r"""
@@ -39,8 +39,7 @@ _FIELD_NAME = re.compile(
 def redact_config(message: str) -> str:
     """Return a bootstrap error message without the parts that may quote the Talos configuration.
 
-    These are the lines after the first, where Talos appends the rejected YAML, and the single values that decoders
-    quote.
+    These are the lines after the first, where Talos appends the rejected YAML, and the values that decoders quote.
     """
     first_line, _, other_lines = message.strip().partition("\n")
     line = _SENSITIVE_TEXT.sub("…", first_line[:_MAX_REDACTION_INPUT_CHARS])
@@ -50,8 +49,5 @@ def redact_config(message: str) -> str:
 
 def _redact_unless_field_path(match: re.Match[str]) -> str:
     word = match[0]
-    return word if _is_field_path(word) else "…"
-
-
-def _is_field_path(word: str) -> bool:
-    return all(_FIELD_NAME.fullmatch(name) for name in re.split(r"[./]", word))
+    is_field_path = all(_FIELD_NAME.fullmatch(name) for name in re.split(r"[./]", word))
+    return word if is_field_path else "…"

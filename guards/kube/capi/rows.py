@@ -65,32 +65,19 @@ class ParsedPool:
     created_at: datetime
     status_replicas: int
     spec_changed_at: datetime | None = None
-    """When the spec last changed, if known."""
-    template: MachineTemplate = NO_TEMPLATE
-    """The machine template. Set only for a MachineDeployment or a MachineSet."""
+    template: MachineTemplate = NO_TEMPLATE  # only for a MachineDeployment or a MachineSet
     source_machine_set_names: tuple[str, ...] = ()
     """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""
-    ready_replicas: int | None = None
-    """The `readyReplicas` in a MachineSet's status, which is the same field that the admission policy reads.
-
-    None for other kinds.
-    """
+    ready_replicas: int | None = None  # only for a MachineSet: the field of its status that the admission policy reads
     rollout_after: datetime | None = None
-    min_ready_duration: timedelta = timedelta(0)
-    """The pool's `minReadySeconds`. Set only for a MachineDeployment."""
-    has_readiness_gates: bool = False
-    """Whether the machines have readiness gates. Set only for a MachineDeployment."""
+    min_ready_duration: timedelta = timedelta(0)  # only for a MachineDeployment: its `minReadySeconds`
+    has_readiness_gates: bool = False  # only for a MachineDeployment
     deletion_order: str = ""
-    skipped_preflight_checks: tuple[str, ...] = ()
-    """For a MachineDeployment, the preflight checks that Cluster API skips when it creates a machine."""
-    blocked_reason: str = ""
-    """The controller's reported reason for being unable to create or remove the next Machine."""
-    topology_name: str = ""
-    """For a MachineDeployment, the name of its entry in the Cluster's topology."""
-    control_plane_state: ControlPlaneState = NO_STATE
-    """For a control plane, the provider-specific state, as parsed by that provider's adapter."""
-    api_version: str = ""
-    """For a control plane, its API version. The version and `kind` determine which provider adapter reads it."""
+    skipped_preflight_checks: tuple[str, ...] = ()  # only for a MachineDeployment: what Cluster API skips
+    blocked_reason: str = ""  # why the controller says that it cannot create or remove the next Machine
+    topology_name: str = ""  # only for a MachineDeployment: its entry in the Cluster's topology
+    control_plane_state: ControlPlaneState = NO_STATE  # only for a control plane, as parsed by its adapter
+    api_version: str = ""  # only for a control plane; with `kind`, it determines the adapter
 
 
 def parse_deployment(deployment: Object, version: str) -> ParsedPool:
@@ -174,7 +161,6 @@ def parse_infrastructure_machine(item: Object, version: str) -> tuple[Reference,
 
 
 def parse_strategy(item: Object, *root: str) -> Strategy:
-    """Parse the rollout strategy at the path `root`."""
     rolling = (*root, "rollingUpdate")
     return Strategy(
         type=get_str(item, *root, "type") or "RollingUpdate",

@@ -18,21 +18,6 @@ CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
 _SPEC_PATH = ("spec", "template", "spec")
-_VERSION_PATH = (*_SPEC_PATH, "version")
-_FAILURE_DOMAIN_PATH = (*_SPEC_PATH, "failureDomain")
-_BOOTSTRAP_PATH = (*_SPEC_PATH, "bootstrap", "configRef")
-_DATA_SECRET_PATH = (*_SPEC_PATH, "bootstrap", "dataSecretName")
-_INFRASTRUCTURE_PATH = (*_SPEC_PATH, "infrastructureRef")
-
-
-def read_source_template(infrastructure_machine: Object) -> Reference | None:
-    """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
-    name = get_annotation(infrastructure_machine, CLONED_FROM_NAME)
-    kind_and_group = get_annotation(infrastructure_machine, CLONED_FROM_KIND)
-    if name is None or kind_and_group is None:
-        return None
-    kind, _, group = kind_and_group.partition(".")
-    return Reference(group, kind, name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,11 +29,7 @@ class MachineTemplate:
 
     version: str
     bootstrap_ref: Reference
-    data_secret_name: str | None
-    """The `bootstrap.dataSecretName`, or None if it is absent.
-
-    Cluster API treats an empty string as different from an absent field.
-    """
+    data_secret_name: str | None  # None if absent, which Cluster API treats as different from ""
     infrastructure_ref: Reference
     failure_domain: str
 
@@ -56,18 +37,19 @@ class MachineTemplate:
 def parse_machine_template(owner: Object) -> MachineTemplate:
     """Return the machine template of `owner`, a MachineDeployment or MachineSet."""
     return MachineTemplate(
-        version=get_str(owner, *_VERSION_PATH),
-        bootstrap_ref=parse_reference(owner, *_BOOTSTRAP_PATH),
+        version=get_str(owner, *_SPEC_PATH, "version"),
+        bootstrap_ref=parse_reference(owner, *_SPEC_PATH, "bootstrap", "configRef"),
         data_secret_name=_read_data_secret_name(owner),
-        infrastructure_ref=parse_reference(owner, *_INFRASTRUCTURE_PATH),
-        failure_domain=get_str(owner, *_FAILURE_DOMAIN_PATH),
+        infrastructure_ref=parse_reference(owner, *_SPEC_PATH, "infrastructureRef"),
+        failure_domain=get_str(owner, *_SPEC_PATH, "failureDomain"),
     )
 
 
 def _read_data_secret_name(owner: Object) -> str | None:
-    if get_field(owner, *_DATA_SECRET_PATH) is None:
+    path = (*_SPEC_PATH, "bootstrap", "dataSecretName")
+    if get_field(owner, *path) is None:
         return None
-    return get_str(owner, *_DATA_SECRET_PATH)
+    return get_str(owner, *path)
 
 
 def template_fingerprint(template: MachineTemplate, rollout_after: datetime | None) -> str:
@@ -140,3 +122,13 @@ def describe_mismatch(actual: Reference, desired: Reference) -> str:
     if (actual.kind, actual.name) != (desired.kind, desired.name):
         return f"{actual}, wanted {desired}"
     return f"{actual.kind_and_group} {actual.name}, wanted {desired.kind_and_group} {desired.name}"
+
+
+def read_source_template(infrastructure_machine: Object) -> Reference | None:
+    """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
+    name = get_annotation(infrastructure_machine, CLONED_FROM_NAME)
+    kind_and_group = get_annotation(infrastructure_machine, CLONED_FROM_KIND)
+    if name is None or kind_and_group is None:
+        return None
+    kind, _, group = kind_and_group.partition(".")
+    return Reference(group, kind, name)

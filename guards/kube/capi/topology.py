@@ -80,13 +80,10 @@ def pending_control_plane_upgrade(topology: Topology | None, version: str) -> st
 
 
 def pending_worker_upgrade(topology: Topology | None, name: str, version: str) -> str:
-    """Return a message if the topology controller has yet to upgrade this MachineDeployment, otherwise an empty string.
-
-    Also empty if a `defer-upgrade` or `hold-upgrade-sequence` annotation postpones the upgrade.
-    """
+    """Return a message if the topology controller has yet to upgrade this MachineDeployment, or else ""."""
     if topology is None or version == topology.version:
         return ""
-    if name not in topology.undeferred_pool_names:  # postponed, or managed by hand
+    if name not in topology.undeferred_pool_names:  # postponed by an annotation, or managed by hand
         return ""
     return _pending_message(topology.version)
 

@@ -42,24 +42,10 @@ PACE_KEY = f"{PREFIX}pace"
 LAST_COPIES_KEY = f"{PREFIX}last-copies"
 REQUEST_KEY = f"{PREFIX}request"
 
-_PLAUSIBLE_YEARS = range(2000, 3000)
-"""A stored timestamp outside these years counts as corrupt."""
-
-MAX_STATE_BYTES = 64 * 1024
-"""The size limit in bytes of all state annotations together.
-
-The API server rejects more than 256 KiB of annotations.
-"""
-MAX_ACTIONS_WITH_EVIDENCE = 10
-"""The number of most recent remediation actions that are stored with their evidence.
-
-Older ones are stored without it.
-"""
-MAX_NOTIFICATION_IDS = 100
-"""How many IDs of sent notifications are kept when the run state must be shrunk to fit into the Lease.
-
-A notification whose ID was dropped may be sent again.
-"""
+_PLAUSIBLE_YEARS = range(2000, 3000)  # a stored timestamp outside these years counts as corrupt
+MAX_STATE_BYTES = 64 * 1024  # of all state annotations together; the API server rejects more than 256 KiB
+MAX_ACTIONS_WITH_EVIDENCE = 10  # older remediation actions are stored without their evidence
+MAX_NOTIFICATION_IDS = 100  # kept when the run state must shrink; a notification whose ID is dropped may be sent again
 
 
 def parse_lease_state(lease: Object) -> LeaseState:

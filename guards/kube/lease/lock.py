@@ -8,9 +8,6 @@ the Argo controller's memory, and does not stop a leftover pod of an earlier run
 
 A run consists of several pods. Each pod that needs the lock calls `acquire`, and then `write` to renew the Lease and
 store state. `confirm_unchanged` rereads the Lease before an action, and `release` frees it at the end of the run.
-
-A run must not get back a Lease that it has lost, because it cannot know what happened meanwhile. It must also not take
-a Lease that a pod of another run is still renewing.
 """
 
 from datetime import datetime, timedelta
@@ -57,10 +54,8 @@ class LeaseLock:
         self.holder_identity = HolderIdentity(
             parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid
         )
-        self.lost_reason: str | None = None
-        """The reason why this run lost the Lease, or None if it has not."""
-        self._lease: Object | None = None
-        """The stored Lease object, while this run holds it."""
+        self.lost_reason: str | None = None  # why this run lost the Lease, if it has
+        self._lease: Object | None = None  # the stored object, while this run holds it
         self._lease_state = LeaseState()
         self.previous_state = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
@@ -178,8 +173,7 @@ class LeaseLock:
     def release(self, outcome: LastRun | None = None) -> None:
         """Release the Lease at the end of the run, so that the next run need not wait.
 
-        Do nothing if this run is not the holder. `outcome` is stored if the run's steps could not record their own
-        result.
+        Do nothing if this run is not the holder. `outcome` is stored if the steps could not record their own result.
         """
         lease = self._read()
         if lease is not None and self._is_holder_of(lease):

@@ -22,8 +22,7 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
-MAX_ATTEMPTS = 8
-"""How often a write is tried. It can conflict with any other writer, such as the holder renewing the Lease."""
+MAX_ATTEMPTS = 8  # a write can conflict with any other writer, such as the holder renewing the Lease
 
 T = TypeVar("T")
 RecordUpdate = Callable[[RequestRecord], RequestRecord]
@@ -36,7 +35,16 @@ def read_request_record(cluster: ManagementCluster, parameters: Parameters) -> R
 
 def update_request_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     """Apply `change` to the stored record, and return the result. If the write conflicts, reread and try again."""
-    return _retry_conflicts(lambda: _change_record(cluster, parameters, change))
+
+    def update() -> RequestRecord:
+        lease = _stored_or_new_lease(cluster, parameters)
+        old_record = _parse_record(lease)
+        new_record = change(old_record)
+        if new_record != old_record:
+            _annotate(cluster, parameters, lease, request_annotation(new_record))
+        return new_record
+
+    return _retry_conflicts(update)
 
 
 def add_last_copies(cluster: ManagementCluster, parameters: Parameters, names: frozenset[str]) -> None:
@@ -56,15 +64,6 @@ def _retry_conflicts(write: Callable[[], T]) -> T:
         with suppress(Conflict):
             return write()
     return write()  # the last attempt lets a Conflict propagate
-
-
-def _change_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
-    lease = _stored_or_new_lease(cluster, parameters)
-    old_record = _parse_record(lease)
-    new_record = change(old_record)
-    if new_record != old_record:
-        _annotate(cluster, parameters, lease, request_annotation(new_record))
-    return new_record
 
 
 def _annotate(cluster: ManagementCluster, parameters: Parameters, lease: Object, changed: Object) -> None:

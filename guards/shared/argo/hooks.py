@@ -17,7 +17,6 @@ from functools import cache
 from pydantic import TypeAdapter
 
 HOOK_TEMPLATE_PREFIX = "hook-"
-"""The prefix of the name of each hook's Argo template."""
 
 
 class Phase(StrEnum):
@@ -60,22 +59,14 @@ DRY_RUN_INPUT = "dry_run"
 
 It is not in `HOOK_INPUTS`, because other hooks may have a parameter or a `with` key of this name.
 """
-STORAGE_ENTRY_INPUT = "storage_entry"
-"""An extra input of a storage step: its entry of `storage`."""
-GONE_AT_INPUT = "gone_at"
-"""An extra input of a storage step: the time at which the run saw that the Machine no longer exists."""
-SKIP_COMMAND_INPUT = "skip_command"
-"""An extra input of a storage step: the command that skips it."""
+STORAGE_ENTRY_INPUT = "storage_entry"  # of a storage step: its entry of `storage`
+GONE_AT_INPUT = "gone_at"  # of a storage step: when the run saw that the Machine no longer exists
+SKIP_COMMAND_INPUT = "skip_command"  # of a storage step: the command that skips it
 OTHER_RECORDS_INPUT = "other_records"
 """An extra input of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 
-CALL_PARAMETER = "call"
-"""The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
-
-It is the only input of that phase's template. `encode_hook_inputs` builds its value.
-"""
-MAX_HOOK_RESULT_BYTES = 4_096
-"""The maximum size in bytes of a stored `beforeMachine` hook result. A longer one is not stored."""
+CALL_PARAMETER = "call"  # the only input of a phase's template; `encode_hook_inputs` builds its value
+MAX_HOOK_RESULT_BYTES = 4_096  # a longer result of a `beforeMachine` hook is not stored
 
 _ALL_POOLS_KEY = ""
 _CALL_ADAPTER = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
@@ -97,9 +88,8 @@ def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[st
 
     `text` is the run parameter `hooks`, and each pool is given as `control-plane` or `workers/NAME`.
 
-    A pool's own hooks normally run after the hooks for all pools. A pool can change that by repeating a name: if
-    the list for all pools is `[storage-rook]` and the pool's is `[backup, storage-rook]`, then `backup` runs
-    first.
+    A pool's own hooks normally run after the hooks for all pools. A pool can change that by repeating a name: if the
+    list for all pools is `[storage-rook]` and the pool's is `[backup, storage-rook]`, then `backup` runs first.
     """
     by_pool = parse_hooks(text)
     ordered: list[str] = []

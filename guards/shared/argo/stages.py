@@ -10,26 +10,12 @@ from enum import StrEnum
 
 from guards.shared.argo.hooks import Phase
 
-ROUNDS_TEMPLATE = "rounds"
-"""The name of the Argo Steps template for a batch of rounds.
-
-It runs in parallel with the step `control-plane` or `workers`.
-"""
-ROUND = "round"
-"""The name of the Argo Steps template for one round.
-
-Two other things have the same name: the subcommand that the template's pods run, and the parameter with which they
-pass on the following round.
-"""
-MACHINE_TEMPLATE = "machine"
-"""The name of the Argo Steps template for a round's hooks and pods. The Argo UI shows it under the Machine's name."""
-NEXT_ROUND_TEMPLATE = "next"
-"""The name of the Argo Script template whose pod waits for a round to begin in the Lease."""
+ROUNDS_TEMPLATE = "rounds"  # a batch of rounds, which runs in parallel with the step `control-plane` or `workers`
+ROUND = "round"  # the template of one round, the subcommand of its pods, and the parameter for the following round
+MACHINE_TEMPLATE = "machine"  # a round's hooks and pods; the Argo UI shows it under the Machine's name
+NEXT_ROUND_TEMPLATE = "next"  # its pod waits for a round to begin in the Lease
 STAGE_TEMPLATE = "stage"
-"""The name of the Argo Script template whose pod follows a round.
-
-It waits until the `afterMachine` hooks are due, or else until the round has ended and the following one begins.
-"""
+"""Its pod waits until the `afterMachine` hooks are due, or else until the following round begins."""
 
 # Three inputs of the template `machine`: the round's number, its pool, and its optional stages.
 NUMBER_INPUT = "number"
@@ -51,8 +37,7 @@ NO_ROUND = "none"
 
 MACHINE_WEIGHT = 1000
 """The units that one machine adds to Argo's progress column. It dwarfs the one unit that each finished pod adds."""
-TEMPLATE_REF_STEP = "referenced"
-"""The name of the Argo step that runs a hook defined by `templateRef`."""
+TEMPLATE_REF_STEP = "referenced"  # runs a hook that is defined by `templateRef`
 
 
 # The length limits of a node's display name in Argo.

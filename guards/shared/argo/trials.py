@@ -15,24 +15,15 @@ from pydantic import TypeAdapter
 
 from guards.shared.argo.hooks import Phase
 
-DRILL_STEP = "drill"
-"""The name of the drill's first step, which evaluates the preconditions and checks, and of its subcommand."""
-TRIALS_TEMPLATE = "trials"
-"""The Argo template that runs `TRY_TEMPLATE` and `VERDICT_TEMPLATE` in parallel."""
-TRY_TEMPLATE = "try"
-"""The Argo template that has one task for each trial."""
-VERDICT_TEMPLATE = "verdict"
-"""The Argo template of the pod that waits for the trials, and reports their results."""
-ROWS_OUTPUT = "rows"
-"""The output parameter that holds a step's rows of the result table, as JSON."""
-SIDECAR_TRIAL = "talosctl"
-"""The name of the trial of the talosctl sidecar."""
-TRIAL_LABEL = "capi-rollout/trial"
-"""The pod label whose value is the trial's name."""
-NODES_INPUT = "nodes"
-"""An extra input of a storage step in a drill: the names of the Nodes, separated by commas."""
-PREPARED_BY_INPUT = "prepared_by"
-"""An extra input in a drill: the name of the `beforeMachine` trial whose result the hook receives as `prepared`."""
+DRILL_STEP = "drill"  # the drill's first step, which evaluates the preconditions and checks, and its subcommand
+TRIALS_TEMPLATE = "trials"  # runs `TRY_TEMPLATE` and `VERDICT_TEMPLATE` in parallel
+TRY_TEMPLATE = "try"  # has one task for each trial
+VERDICT_TEMPLATE = "verdict"  # its pod waits for the trials, and reports their results
+ROWS_OUTPUT = "rows"  # a step's rows of the result table, as JSON
+SIDECAR_TRIAL = "talosctl"  # the trial of the talosctl sidecar
+TRIAL_LABEL = "capi-rollout/trial"  # on a pod; its value is the trial's name
+NODES_INPUT = "nodes"  # of a storage step in a drill: the names of the Nodes, separated by commas
+PREPARED_BY_INPUT = "prepared_by"  # in a drill: the `beforeMachine` trial whose result becomes `prepared`
 
 
 class TrialMethod(StrEnum):

@@ -6,11 +6,7 @@ With Tinkerbell installed, for example, `machine` is a BMC. Built-in kinds need 
 
 import re
 
-PROGRAM = "capi-rollout"
-"""The name of the installed CLI, as used in suggested commands.
-
-If the CLI was started under another name, its terminal output shows that name.
-"""
+PROGRAM = "capi-rollout"  # the installed CLI; if it was started under another name, its terminal output shows that one
 MODULE_COMMAND = "python -m workflows"
 """The command that runs the CLI from a Git clone. Messages stored by earlier releases use this form."""
 
@@ -31,15 +27,19 @@ LINSTOR_SATELLITES = "linstorsatellites.piraeus.io"
 
 
 def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
-    """Return a `capi-rollout VERB --cluster NAME` command line to suggest to the user.
-
-    An empty namespace or flag is left out.
-    """
+    """Return a `capi-rollout VERB --cluster NAME` command line to suggest. An empty namespace or flag is left out."""
     words = [PROGRAM, verb, f"--cluster {cluster}"]
     if namespace:
         words.append(f"--cluster-namespace {namespace}")
     words += flags
     return " ".join(word for word in words if word)
+
+
+def pool_resource_name(kind: str) -> str:
+    """Return the full name of a pool's kind, which is MachineDeployment or a control plane."""
+    if kind == "MachineDeployment":
+        return MACHINE_DEPLOYMENTS
+    return f"{kind.lower()}s.controlplane.cluster.x-k8s.io"
 
 
 def reword_for_python_api(message: str) -> str:
@@ -49,10 +49,3 @@ def reword_for_python_api(message: str) -> str:
     message = re.sub(r"pass -n$", "pass namespace", message)
     # `clusterName (--cluster-name): is required` becomes `clusterName: is required`.
     return re.sub(r" \(--[a-z-]+\):", ":", message)
-
-
-def pool_resource_name(kind: str) -> str:
-    """Return the full name of a pool's kind, which is MachineDeployment or a control plane."""
-    if kind == "MachineDeployment":
-        return MACHINE_DEPLOYMENTS
-    return f"{kind.lower()}s.controlplane.cluster.x-k8s.io"

@@ -10,10 +10,8 @@ import re
 from collections.abc import Iterable
 
 _ELLIPSIS = "…"
-_MAX_REPR_CHARS = 80
-"""The maximum number of characters of a value that an error message quotes."""
-_JSON_BYTES_PER_COMMAND = 3
-"""Commands are stored in a JSON list, which adds two quotation marks and a comma to each."""
+_MAX_REPR_CHARS = 80  # of a value that an error message quotes
+_JSON_BYTES_PER_COMMAND = 3  # commands are stored in a JSON list, which adds two quotation marks and a comma to each
 
 _CLAUSE_TOKEN = re.compile(
     r"""

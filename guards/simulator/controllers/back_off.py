@@ -6,11 +6,9 @@ Source: cluster-api v1.14.2, util/controller/builder.go, typedItemExponentialFai
 from guards.simulator.records import PoolRecord
 from guards.simulator.state import ClusterState
 
-RESYNC_SECONDS = 600.0
-"""Seconds between periodic reconciles, which cap the back-off."""
+RESYNC_SECONDS = 600.0  # between periodic reconciles, which cap the back-off
 _MIN_DELAY_SECONDS = 1
-_BASE_DELAY_SECONDS = 0.005
-"""The seconds that are added to _MIN_DELAY_SECONDS after the first failure. They double with each further one."""
+_BASE_DELAY_SECONDS = 0.005  # added to the minimum after the first failure, and doubled with each further one
 _MAX_DOUBLINGS = 20
 
 

@@ -33,16 +33,12 @@ from guards.simulator.stored import emit_warning
 from guards.simulator.wire.objects import format_timestamp
 
 CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)
-"""The time after which the provider gives up removing an etcd member: the default of --etcd-cleanup-timeout."""
+ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)  # the default of --etcd-cleanup-timeout
 HOOK_RETRY_SECONDS = 15.0
 
 
 def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
-    """Simulate one reconcile of the community Talos control-plane provider.
-
-    Do nothing, not even process the etcd pre-terminate hook, if the control plane is paused or the provider is down.
-    """
+    """Reconcile once. If the control plane is paused or the provider is down, not even the hook is handled."""
     if world.is_paused(pool) or world.is_provider_down:
         return
 
@@ -58,10 +54,7 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
 
 
 def _scale(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> str:
-    """Create or delete at most one control-plane Machine.
-
-    Return the message of the Resized=False condition, or "" if no scaling is needed.
-    """
+    """Create or delete at most one Machine. Return the message of Resized=False, or "" if no scaling is needed."""
     outdated = find_outdated(pool, machines)
     if pool.in_place and _try_update_in_place(world, machines, outdated):
         outdated = []  # no machine has to be replaced

@@ -10,10 +10,7 @@ from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 PROVIDER_RETRY_SECONDS = 5.0
-"""Seconds until the simulated control-plane provider retries a rejected write.
-
-The real provider was measured at 1 to 6 seconds, no matter how long its writes had been rejected.
-"""
+"""Until the provider retries a rejected write. The real one took 1 to 6 seconds, however long it had been rejected."""
 
 
 def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:
@@ -21,6 +18,16 @@ def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[Machi
     if pool.strategy == "OnDelete":
         return []
     return [machine for machine in machines if machine.deleted is None and not machine.up_to_date]
+
+
+def max_surge_of(pool: PoolRecord) -> int:
+    """Return maxSurge as IntOrString.IntValue() does: 0 for a non-numeric string. It defaults to 1 if unset."""
+    max_surge = pool.max_surge
+    if max_surge is None:
+        return 1
+    if isinstance(max_surge, int):
+        return max_surge
+    return int(max_surge) if max_surge.isdecimal() else 0
 
 
 def select_for_deletion(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
@@ -38,6 +45,20 @@ def select_for_deletion(machines: list[MachineRecord], outdated: list[MachineRec
         or machines
     )
     return min(eligible, key=lambda machine: machine.created_at)
+
+
+def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
+    return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
+
+
+def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord]:
+    """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
+    components = (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
+    failing = []
+    for machine in machines:
+        if any(machine.has_condition(component, "False") for component in components):
+            failing.append(machine)
+    return failing
 
 
 def add_pre_terminate_hooks(world: ClusterState, machines: list[MachineRecord], hook: str) -> None:
@@ -58,30 +79,6 @@ def find_waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRe
         return None
     oldest = min(deleting, key=lambda machine: (machine.deleted, machine.name))
     return oldest if oldest.deleting_reason == WAITING_FOR_HOOK else None
-
-
-def max_surge_of(pool: PoolRecord) -> int:
-    """Return maxSurge as IntOrString.IntValue() does: 0 for a non-numeric string. It defaults to 1 if unset."""
-    max_surge = pool.max_surge
-    if max_surge is None:
-        return 1
-    if isinstance(max_surge, int):
-        return max_surge
-    return int(max_surge) if max_surge.isdecimal() else 0
-
-
-def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
-    return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
-
-
-def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord]:
-    """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
-    components = (*STATIC_POD_CONDITIONS, ETCD_MEMBER_HEALTHY)
-    failing = []
-    for machine in machines:
-        if any(machine.has_condition(component, "False") for component in components):
-            failing.append(machine)
-    return failing
 
 
 def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:

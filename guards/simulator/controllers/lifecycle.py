@@ -24,12 +24,13 @@ from guards.simulator.timing import NEVER
 NODE_GRACE_SECONDS = 50.0
 """Seconds without a heartbeat until Kubernetes marks a Node Unknown (--node-monitor-grace-period)."""
 
-RETRY_SECONDS = 10.0
-"""Seconds until a controller or a starting etcd member retries a failed operation."""
+RETRY_SECONDS = 10.0  # until a controller or a starting etcd member retries a failed operation
 
-APPLY_SECONDS = 15.0
-"""Seconds that an in-place update takes to render the Talos configuration and have the machine accept it."""
+APPLY_SECONDS = 15.0  # for an in-place update to render the Talos configuration and have the machine accept it
 REBOOT_DELAY_SECONDS = 5.0
+
+
+# Creation and boot
 
 
 def create_machine(world: ClusterState, pool: PoolRecord, template: Template, owner: ObjectRecord) -> MachineRecord:
@@ -157,6 +158,9 @@ def put_into_service(world: ClusterState, machine: MachineRecord) -> None:
     update_machine_status(world, machine)
 
 
+# Reboot
+
+
 def reboot(world: ClusterState, machine: MachineRecord) -> None:
     """Take the machine offline and boot it again. This fixes it unless it is in `world.broken_machine_names`."""
     machine.reboot_count += 1
@@ -207,6 +211,9 @@ def _return_from_reboot(world: ClusterState, machine: MachineRecord) -> None:
         _schedule_stage(world, machine, machine.plan.ready, _become_ready)
 
 
+# In-place update
+
+
 def start_update(world: ClusterState, machine: MachineRecord, template: Template) -> None:
     """Start an in-place update as the Machine's owning controller does: annotate the Machine and write its new spec.
 
@@ -252,6 +259,9 @@ def _reboot_unless_deleted(world: ClusterState, machine: MachineRecord) -> None:
         reboot(world, machine)
 
 
+# Deletion
+
+
 def delete_machine(world: ClusterState, machine: MachineRecord) -> None:
     """Set the Machine's deletionTimestamp, if unset. The finalizer keeps the object until the server is wiped."""
     if machine.deleted is not None:
@@ -264,10 +274,7 @@ def delete_machine(world: ClusterState, machine: MachineRecord) -> None:
 
 
 def remove_node(world: ClusterState, machine: MachineRecord) -> None:
-    """Delete the Node object, so that no drain happens.
-
-    The Talos control-plane provider does this right after it deletes the Machine.
-    """
+    """Delete the Node, so that no drain happens. The Talos provider does this right after it deletes the Machine."""
     if machine.node is not None:
         machine.node.removed = True
 

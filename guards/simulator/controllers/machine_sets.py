@@ -4,15 +4,14 @@ A set must pass the preflight checks of machineset_preflight.go before it create
 """
 
 from enum import IntEnum, auto
+from typing import NamedTuple
 
 from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
-from guards.simulator.controllers.rolling_update import ReplicaCounts
 from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 PREFLIGHT_RETRY_SECONDS = 15.0
-"""Seconds until a MachineSet that failed its preflight checks is reconciled again."""
 
 
 def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) -> None:
@@ -37,6 +36,18 @@ def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) ->
 def machines_of(world: ClusterState, machine_set: MachineSetRecord) -> list[MachineRecord]:
     """Return the MachineSet's Machines, oldest first, including deleting ones."""
     return [machine for machine in world.machines() if machine.owner is machine_set]
+
+
+class ReplicaCounts(NamedTuple):
+    """A MachineSet's spec.replicas, status.replicas and status.availableReplicas."""
+
+    desired: int
+    existing: int
+    available: int
+
+    def surplus_over(self, replicas: int) -> int:
+        """Return how many machines the MachineSet must delete to get down to `replicas`."""
+        return max(self.existing - replicas, 0)
 
 
 def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
@@ -100,9 +111,8 @@ def _find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) 
             "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
             '("KubernetesVersionSkew" preflight check failed)'
         )
-    if machine_set.deployment.bootstrap_kind == "KubeadmConfig" and _minor(set_version) != _minor(
-        control_plane_version
-    ):
+    uses_kubeadm = machine_set.deployment.bootstrap_kind == "KubeadmConfig"
+    if uses_kubeadm and _minor(set_version) != _minor(control_plane_version):
         return (
             f"{versions} do not conform to kubeadm "
             "version skew policy as kubeadm only supports joining with the same major+minor version as the control "

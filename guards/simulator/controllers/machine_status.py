@@ -29,8 +29,7 @@ CONDITIONS_GRACE = timedelta(minutes=5)
 """How long Cluster API keeps the last node conditions without contact (--remote-conditions-grace-period)."""
 
 NOT_REPORTED = ConditionValue("Unknown", "NotYetReported", "Condition not yet reported")
-DELETION_OVERDUE = timedelta(minutes=15)
-"""Time after which the Ready condition's message reports a deletion as slow."""
+DELETION_OVERDUE = timedelta(minutes=15)  # after which the Ready condition's message reports a deletion as slow
 
 
 def update_machine_status(world: ClusterState, machine: MachineRecord) -> None:
@@ -74,26 +73,29 @@ def _write_paused_condition(world: ClusterState, machine: MachineRecord) -> None
         world.touch(machine)
 
 
-class NodeConditions(NamedTuple):
-    """A Machine's conditions NodeReady and NodeHealthy."""
+# NodeReady and NodeHealthy
 
+
+class NodeConditions(NamedTuple):
     ready: ConditionValue
     healthy: ConditionValue
 
 
 def _observed_node_conditions(world: ClusterState, machine: MachineRecord) -> NodeConditions:
-    """Return the simulated Machine's NodeReady and NodeHealthy conditions.
-
-    If the workload cluster is unreachable, both keep their last values for a grace period and then report
-    ConnectionDown.
-    """
+    """Without contact, both conditions keep their last values for a grace period and then report ConnectionDown."""
     lost_at = world.cluster.contact_lost_at
-    if lost_at is None:
-        return _node_conditions(machine)
-    last = _last_node_conditions(machine)
-    if last is not None and not has_lost_contact(world):
-        return last
-    return connection_down_conditions(lost_at)
+    if lost_at is not None:
+        ready = machine.conditions.get("NodeReady")
+        healthy = machine.conditions.get("NodeHealthy")
+        if ready is None or healthy is None or has_lost_contact(world):
+            return connection_down_conditions(lost_at)
+        return NodeConditions(value_of(ready), value_of(healthy))
+
+    node = machine.node
+    if node is not None and not node.removed:
+        return NodeConditions(_node_ready(node), _node_healthy(node))
+    missing = _node_missing(machine)
+    return NodeConditions(ready=missing, healthy=missing)
 
 
 def has_lost_contact(world: ClusterState) -> bool:
@@ -102,8 +104,52 @@ def has_lost_contact(world: ClusterState) -> bool:
     return lost_at is not None and world.now() - lost_at > CONDITIONS_GRACE
 
 
+def connection_down_conditions(probed_at: datetime) -> NodeConditions:
+    """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
+    down = ConditionValue("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
+    return NodeConditions(ready=down, healthy=down)
+
+
+def describe_awaited_node(machine: MachineRecord) -> str:
+    """Return the message for a Machine that has no Node yet."""
+    if machine.infrastructure_ready:
+        return f"Waiting for a Node with spec.providerID {provider_id(machine)} to exist"
+    return "Waiting for MetalMachine to report spec.providerID"
+
+
+def _node_missing(machine: MachineRecord) -> ConditionValue:
+    """Return the value of both Node conditions for a Machine whose Node is deleted or has not registered yet."""
+    if machine.node is not None and machine.deleted:
+        return ConditionValue("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
+    if machine.node is not None:
+        message = f"Node {machine.node.name} has been deleted while the Machine still exists"
+        return ConditionValue("False", "NodeDeleted", message)
+    if machine.deleted:
+        return ConditionValue("Unknown", "NodeDoesNotExist", "Node does not exist")
+    return ConditionValue("Unknown", "InspectionFailed", describe_awaited_node(machine))
+
+
+def _node_ready(node: Node) -> ConditionValue:
+    if node.status == "True":
+        return ConditionValue("True", "NodeReady")
+    reason = "NodeNotReady" if node.status == "False" else "NodeReadyUnknown"
+    return ConditionValue(node.status, reason, f"* Node.Ready: {node.message}")
+
+
+def _node_healthy(node: Node) -> ConditionValue:
+    if node.status == "True" and node.has_disk_pressure:
+        return ConditionValue("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
+    if node.status == "True":
+        return ConditionValue("True", "NodeHealthy")
+    if node.status == "False":
+        return ConditionValue("False", "NodeNotHealthy", f"* Node.Ready: {node.message}")
+    return ConditionValue("Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}")
+
+
+# The other conditions
+
+
 def machine_conditions(machine: MachineRecord, now: datetime, node: NodeConditions) -> dict[str, ConditionValue]:
-    """Return all conditions of one machine, by type."""
     values: dict[str, ConditionValue] = {
         "Deleting": _deleting_condition(machine),
         "Updating": _updating_condition(machine),
@@ -198,64 +244,7 @@ def _available_condition(machine: MachineRecord, ready: ConditionValue, now: dat
     return ConditionValue("True", "Available")
 
 
-def _node_conditions(machine: MachineRecord) -> NodeConditions:
-    """Return NodeReady and NodeHealthy, derived from the Node in the workload cluster."""
-    node = machine.node
-    if node is not None and not node.removed:
-        return NodeConditions(_node_ready(node), _node_healthy(node))
-    missing = _node_missing(machine)
-    return NodeConditions(ready=missing, healthy=missing)
-
-
-def _last_node_conditions(machine: MachineRecord) -> NodeConditions | None:
-    """Return the NodeReady and NodeHealthy conditions that the Machine already has, or None if either is missing."""
-    ready = machine.conditions.get("NodeReady")
-    healthy = machine.conditions.get("NodeHealthy")
-    if ready is None or healthy is None:
-        return None
-    return NodeConditions(value_of(ready), value_of(healthy))
-
-
-def connection_down_conditions(probed_at: datetime) -> NodeConditions:
-    """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
-    down = ConditionValue("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
-    return NodeConditions(ready=down, healthy=down)
-
-
-def describe_awaited_node(machine: MachineRecord) -> str:
-    """Return the message for a Machine that has no Node yet."""
-    if machine.infrastructure_ready:
-        return f"Waiting for a Node with spec.providerID {provider_id(machine)} to exist"
-    return "Waiting for MetalMachine to report spec.providerID"
-
-
-def _node_missing(machine: MachineRecord) -> ConditionValue:
-    """Return the value of both Node conditions for a Machine whose Node is deleted or has not registered yet."""
-    if machine.node is not None and machine.deleted:
-        return ConditionValue("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
-    if machine.node is not None:
-        message = f"Node {machine.node.name} has been deleted while the Machine still exists"
-        return ConditionValue("False", "NodeDeleted", message)
-    if machine.deleted:
-        return ConditionValue("Unknown", "NodeDoesNotExist", "Node does not exist")
-    return ConditionValue("Unknown", "InspectionFailed", describe_awaited_node(machine))
-
-
-def _node_ready(node: Node) -> ConditionValue:
-    if node.status == "True":
-        return ConditionValue("True", "NodeReady")
-    reason = "NodeNotReady" if node.status == "False" else "NodeReadyUnknown"
-    return ConditionValue(node.status, reason, f"* Node.Ready: {node.message}")
-
-
-def _node_healthy(node: Node) -> ConditionValue:
-    if node.status == "True" and node.has_disk_pressure:
-        return ConditionValue("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
-    if node.status == "True":
-        return ConditionValue("True", "NodeHealthy")
-    if node.status == "False":
-        return ConditionValue("False", "NodeNotHealthy", f"* Node.Ready: {node.message}")
-    return ConditionValue("Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}")
+# Ready
 
 
 def _ready_condition(machine: MachineRecord, values: dict[str, ConditionValue], now: datetime) -> ConditionValue:

@@ -2,8 +2,7 @@
 
 from guards.simulator.rehearsals.community_faults import COMMUNITY_FAULTS
 from guards.simulator.rehearsals.fault import Fault
-from guards.simulator.rehearsals.quorum_faults import QUORUM_FAULTS
-from guards.simulator.rehearsals.remediation_faults import REMEDIATION_FAULTS
+from guards.simulator.rehearsals.remediation_faults import QUORUM_FAULTS, REMEDIATION_FAULTS
 from guards.simulator.rehearsals.roll_faults import ROLL_FAULTS
 
 FAULTS: dict[str, Fault] = {

@@ -14,7 +14,6 @@ COMMUNITY_PARAMETERS = {"controlPlaneProvider": COMMUNITY}
 
 
 def stop_provider(world: World) -> None:
-    """Stop the control-plane provider's pod."""
     world.is_provider_down = True
 
 

@@ -33,24 +33,18 @@ class FaultContext:
     world: Simulation
     pool: PoolRecord
     stuck_after_seconds: float = 30 * MINUTE
-    """The run's `stuckAfter` parameter, in seconds."""
 
     @property
     def first_replaced_name(self) -> str:
-        """The name of the pool's machine that the simulated rollout replaces first."""
         return f"{self.pool.name}-1"
 
     @property
     def new_machine_name(self) -> str:
-        """The name of the first replacement machine."""
         return first_successor_name(self.pool.name, self.pool.replicas)
 
     @property
     def peer_name(self) -> str:
-        """The name of the pool's original machine that the rollout replaces last.
-
-        Raises ValueError if the pool has only one machine.
-        """
+        """The original machine that the rollout replaces last. Raises ValueError if the pool has only one."""
         if self.pool.replicas < 2:
             raise ValueError(f"{self.pool.name} has one machine, and this fault needs two")
         return f"{self.pool.name}-{self.pool.replicas}"
@@ -72,22 +66,15 @@ class Fault:
 
     name: str
     summary: str
-    expected_exit_code: Exit
-    """The exit code of a run with this fault on the example cluster."""
-    inject: Callable[[FaultContext], object]
-    """The function that injects the fault, called after the rollout starts and before the first poll."""
-    rule: str = ""
-    """The ID of the rule that the fault triggers, as shown in the log."""
-    scope: str = ""
-    """The scope that the fault applies to: control-plane or workers. Empty for either."""
+    expected_exit_code: Exit  # on the example cluster
+    inject: Callable[[FaultContext], object]  # called after the rollout starts and before the first poll
+    rule: str = ""  # the ID of the rule that the fault triggers, as shown in the log
+    scope: str = ""  # control-plane or workers; empty for either
     parameters: Mapping[str, str] = field(default_factory=dict)
     """Run parameters that the fault requires. `{newcomer}` stands for the first replacement machine's name."""
-    allows_remediation: bool = False
-    """True if the run may reboot and delete machines."""
-    follows_hang: bool = False
-    """True if the scenario first makes a new machine hang, and then injects this fault as well."""
-    required_replicas: int = 0
-    """The pool size that is needed to simulate this fault, or 0 if any size works."""
+    allows_remediation: bool = False  # the run may reboot and delete machines
+    follows_hang: bool = False  # a new machine hangs first, and this fault comes on top
+    required_replicas: int = 0  # the pool size that the fault needs; 0 for any
 
     @property
     def needs_talos(self) -> bool:
@@ -96,15 +83,12 @@ class Fault:
 
     @property
     def label(self) -> str:
-        """Return the fault's summary, followed by its rule ID if it has one.
-
-        If the scenario first makes a machine hang, the text does not mention that.
-        """
+        """The summary and the rule's ID, without a word about a machine that hangs first."""
         return f"{self.summary} [{self.rule}]" if self.rule else self.summary
 
     @property
     def description(self) -> str:
-        """Return the label, preceded by the hanging machine if there is one."""
+        """The label, preceded by the hanging machine if there is one."""
         return f"{HANG_SUMMARY}; {self.label}" if self.follows_hang else self.label
 
 
@@ -141,10 +125,7 @@ def hang_on_first_boot(world: World, name: str, *, heals: bool) -> None:
 
 
 SecondFault = Callable[[FaultContext], Callable[[], object]]
-"""A function that prepares a second fault, to be injected while a new machine hangs.
-
-It picks the machine to affect, and returns another function that injects the fault when called.
-"""
+"""Picks the machine for a second fault while a new machine hangs, and returns the action that injects that fault."""
 
 
 def hang_until_reboot(context: FaultContext) -> None:

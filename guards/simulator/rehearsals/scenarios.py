@@ -1,8 +1,9 @@
 """Named `rehearse` scenarios, each with its setup and the exit code expected of the run.
 
-A setup function edits the simulated cluster: `world.change` acts as a commit to a pool, and `world.at` and `world.once`
-schedule an action for a time or a condition. The summaries name two exceptions to the budget. G3 tolerates a new
-control-plane machine that is still starting while the next one is deleted, and G4 an outage of the workload API.
+A setup function edits the simulated cluster: `world.change_pool_spec` acts as a commit, and `world.at` and
+`world.schedule_when` schedule an action for a time or a condition. The summaries name two exceptions to the budget.
+G3 tolerates a new control-plane machine that is still starting while the next one is deleted, and G4 an outage of the
+workload API.
 """
 
 from collections.abc import Callable, Mapping

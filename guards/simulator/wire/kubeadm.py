@@ -1,7 +1,4 @@
-"""Rendering of simulated KubeadmControlPlanes and KubeadmConfigs as API objects, at v1beta2 or v1beta1.
-
-The parameter `capi` selects the version. At v1beta1, the newer status fields are nested under `status.v1beta2`.
-"""
+"""Render KubeadmControlPlanes and KubeadmConfigs. At v1beta1, the newer status fields are under `status.v1beta2`."""
 
 from guards.simulator.records import MachineRecord, ObjectRecord, PoolRecord
 from guards.simulator.wire.objects import Object, build_object, object_reference, render_conditions

@@ -1,9 +1,4 @@
-"""Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects.
-
-The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
-A `record` is the simulator's own state of an object. A Machine's `node_seen` is the name of its Node, once Cluster API
-has seen that Node.
-"""
+"""Render Machines, with their TalosConfigs and MetalMachines."""
 
 from guards.simulator.conditions import provider_id, readiness_gates
 from guards.simulator.records import MachineRecord, ObjectRecord, PoolRecord, Template
@@ -17,8 +12,7 @@ from guards.simulator.wire.objects import (
     v1beta1_condition,
 )
 
-TALOS_VERSION = "v1.12.0"
-"""The Talos version of every simulated Talos machine."""
+TALOS_VERSION = "v1.12.0"  # of every simulated machine
 FAKE_ADMIN_CREDENTIAL = "SIMULATED-ADMIN-CREDENTIAL"
 """Placeholder for the admin talosconfig that the Talos bootstrap provider writes into a TalosConfig's status.
 
@@ -96,11 +90,7 @@ def _phase(record: MachineRecord) -> str:
 
 
 def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
-    """Return a Machine's v1beta1 conditions.
-
-    In v1beta1, the Ready condition stays True when the Node fails or the Machine is deleting, so parsers must not rely
-    on it.
-    """
+    """In v1beta1, Ready stays True when the Node fails or the Machine is deleting, so parsers must not rely on it."""
     bootstrap = record.conditions["BootstrapConfigReady"]
     infrastructure = record.conditions["InfrastructureReady"]
     node_healthy = record.conditions["NodeHealthy"]

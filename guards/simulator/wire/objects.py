@@ -1,7 +1,4 @@
-"""Helpers that render simulator records as the API server would send them, in either Cluster API version.
-
-The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
-"""
+"""The parts that all rendered objects share: the API version, metadata, conditions and references."""
 
 from datetime import datetime
 from typing import Any
@@ -31,7 +28,6 @@ def format_timestamp(value: datetime) -> str:
 
 
 def api_version(kind: str, capi: str) -> str:
-    """Return the apiVersion of a kind. `capi` is the version at which Cluster API's own kinds are served."""
     if kind == "TalosControlPlane":
         return f"{CONTROL_PLANE_GROUP}/{CONTROL_PLANE_VERSION}"
     if kind == "KubeadmControlPlane":

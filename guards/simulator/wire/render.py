@@ -9,7 +9,6 @@ ALL_CONDITIONS = "conditions"
 
 
 def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
-    """Return the record as an API object of Cluster API version `capi` (v1beta2 or v1beta1)."""
     match record:
         case MachineRecord():
             return machines.render_machine(record, capi, namespace)
@@ -33,11 +32,7 @@ def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
 
 
 def omit_status_parts(api_object: Object, missing: frozenset[str], capi: str) -> Object:
-    """Return the API object without the `missing` parts of its status.
-
-    Each name in `missing` is a status field, a condition type, or `ALL_CONDITIONS`.
-    `capi` is the object's API version.
-    """
+    """Return the object without the `missing` parts of its status: fields, condition types, or `ALL_CONDITIONS`."""
     status = dict(api_object.get("status", {}))
     if capi == "v1beta2":
         status = _without_conditions(status, missing)

@@ -24,7 +24,7 @@ from tests.support.core.builders import NOON, parameters
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import AFTER, BEFORE, END, hooks
 from tests.support.rollouts.watched import inputs
-from workflows.rehearse.journals import OutputJournal
+from workflows.rehearse.pods import OutputJournal
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:

@@ -16,7 +16,7 @@ from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available
 from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.watched import WatchedRun
-from workflows.rehearse.journals import OutputJournal
+from workflows.rehearse.pods import OutputJournal
 from workflows.rehearse.rounds import Process, SimulatedRounds
 
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"

@@ -1,8 +1,7 @@
 """Predict what the simulated MachineDeployment controller does next."""
 
-from guards.simulator.controllers.deployments import machine_sets_of
+from guards.simulator.controllers.deployments import machine_sets_of, planned_replicas
 from guards.simulator.controllers.machine_sets import replica_counts_of
-from guards.simulator.controllers.rolling_update import planned_replicas
 from guards.simulator.records import MachineSetRecord, PoolRecord
 from guards.simulator.state import ClusterState
 

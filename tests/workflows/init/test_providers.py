@@ -14,7 +14,7 @@ from tests.support.cli.fakeapi import kubeconfig, status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
 from tests.workflows.init.test_init import CLUSTERS, DEPLOYMENTS, edit, printed_edits
-from workflows.init.advice import suggest_strategy_edits
+from workflows.init.found import suggest_strategy_edits
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough

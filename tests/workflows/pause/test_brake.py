@@ -16,7 +16,7 @@ from guards.simulator.controllers.lifecycle import delete_machine
 from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.status.world import Person, poller, world
 from workflows.pause import pause
-from workflows.pause.command import ongoing_work_warnings
+from workflows.pause.brake import ongoing_work_warnings
 from workflows.pause.pause import BRAKE_VALUE_PREFIX, FIELD_MANAGER, read_brake_author
 
 

@@ -87,9 +87,7 @@ def _is_ready(deployment: Object) -> bool:
 
 
 def _read_controller(facts: DoctorFacts, deployment: Object) -> ArgoController:
-    namespace, name = config_map_of(deployment)
-    config_map = facts.get(CONFIG_MAP, namespace, name) or {}
-    return ArgoController(deployment, config_map)
+    return ArgoController(deployment, facts.get(CONFIG_MAP, *config_map_of(deployment)) or {})
 
 
 def _why_it_ignores_runs(facts: DoctorFacts, deployment: Object) -> str:
@@ -117,8 +115,7 @@ class _WorkflowSource(NamedTuple):
     """An applied object from which Workflows are started."""
 
     owner: Object
-    manifest: Object
-    """The manifest that carries the instance ID: the owner itself, or the Workflow inside a Sensor's trigger."""
+    manifest: Object  # carries the instance ID: the owner itself, or the Workflow inside a Sensor's trigger
     apply_command: str
 
 
@@ -151,11 +148,8 @@ def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
         for name in sensor_names:
             sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
             for trigger in get_list(sensor, "spec", "triggers"):
-                yield _WorkflowSource(
-                    owner=sensor,
-                    manifest=get_dict(trigger, "template", "k8s", "source", "resource"),
-                    apply_command=APPLY_MANAGEMENT_OVERLAY,
-                )
+                workflow = get_dict(trigger, "template", "k8s", "source", "resource")
+                yield _WorkflowSource(owner=sensor, manifest=workflow, apply_command=APPLY_MANAGEMENT_OVERLAY)
 
     if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)):
         yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)

@@ -16,9 +16,7 @@ def check_health_override(facts: DoctorFacts) -> Iterator[ResultRow]:
     for config_map in facts.list_objects(CONFIG_MAP, ALL_NAMESPACES):
         if get_str(config_map, "metadata", "name") == ARGO_CD_CONFIG_MAP:
             rows.append(_check_health_script(config_map))
-    yield from rows
-    if not rows:
-        yield _report_missing_argo_cd(facts)
+    yield from rows or [_report_missing_argo_cd(facts)]
 
 
 def _check_health_script(config_map: Object) -> ResultRow:
@@ -31,9 +29,8 @@ def _check_health_script(config_map: Object) -> ResultRow:
 
     waiting_states = [state for state in BLOCKING_STATES if state in script]
     if waiting_states:
-        return failure_row(
-            f"{HEALTH_KEY} of {describe_object(config_map)} can return {' or '.join(waiting_states)}", patch
-        )
+        states = " or ".join(waiting_states)
+        return failure_row(f"{HEALTH_KEY} of {describe_object(config_map)} can return {states}", patch)
     return good(f"{describe_object(config_map)} has the health check")
 
 

@@ -66,9 +66,7 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
     message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
     if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):
         message += "; the default exit handler does not run for rollouts"
-    yield from rows
-    if not rows:
-        yield good(message)
+    yield from rows or [good(message)]
 
 
 def _check_inherited_fields(spec: Object, template: Object) -> Iterator[ResultRow]:
@@ -94,15 +92,11 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
     with_helm = "# with Helm, edit the value controller.extraEnv"
     if controller.get_env_var(OFFLOAD_VARIABLE) == "true":
-        yield failure_row(
-            f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails",
-            f"{unset} {OFFLOAD_VARIABLE}-  {with_helm}",
-        )
+        message = f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails"
+        yield failure_row(message, f"{unset} {OFFLOAD_VARIABLE}-  {with_helm}")
     if controller.get_env_var(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
-        yield warning_row(
-            f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported",
-            f"{unset} {COMPRESSION_VARIABLE}-  {with_helm}",
-        )
+        message = f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported"
+        yield warning_row(message, f"{unset} {COMPRESSION_VARIABLE}-  {with_helm}")
 
 
 def _find_controller_effects(controller: ArgoController) -> Iterator[SettingEffect]:
@@ -111,13 +105,11 @@ def _find_controller_effects(controller: ArgoController) -> Iterator[SettingEffe
         policy = controller.get_config_section("retentionPolicy")
         phases = [phase for phase in ("completed", "failed", "errored") if not get_int(policy, phase)]
         if phases:
-            yield SettingEffect(
-                Severity.BAD, "retentionPolicy", f"keeps no {' or '.join(phases)} Workflows, so their outcome is lost"
-            )
+            effect = f"keeps no {' or '.join(phases)} Workflows, so their outcome is lost"
+            yield SettingEffect(Severity.BAD, "retentionPolicy", effect)
         else:
-            yield SettingEffect(
-                Severity.UNKNOWN, "retentionPolicy", f"can delete a run before {RUN_RETENTION.days} days have passed"
-            )
+            effect = f"can delete a run before {RUN_RETENTION.days} days have passed"
+            yield SettingEffect(Severity.UNKNOWN, "retentionPolicy", effect)
 
     for name in ("parallelism", "namespaceParallelism"):
         if controller.get_setting(name):

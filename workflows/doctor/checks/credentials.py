@@ -43,9 +43,8 @@ def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object
     renew_command = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
     if key not in secret_data:
         effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
-        return failure_row(
-            f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}", renew_command
-        )
+        message = f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}"
+        return failure_row(message, renew_command)
 
     try:
         login = validate_talosconfig(Path(TALOS_FOLDER) / key, base64.b64decode(str(secret_data[key])), facts.now)

@@ -73,6 +73,26 @@ def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
         yield from _check_policy_exemptions(facts, cluster)
 
 
+def _check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+    """Check that the installed admission policy and the config file exempt the same pools.
+
+    If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
+    """
+    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
+    if not policy:
+        return
+
+    exempt_in_policy = set(read_policy(policy, cluster.name).exempt_pool_keys)
+    fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
+    mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
+    for pool_key in sorted(mismatched_pools):
+        pool = f"{pool_key} of {_qualified_name(cluster)}"
+        if pool_key in exempt_in_policy:
+            yield failure_row(f"the applied policy exempts {pool}, but the config file does not", fix)
+        else:
+            yield failure_row(f"the applied policy holds the exempt pool {pool}", fix)
+
+
 def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if a label on the Cluster's Namespace has switched the gate off."""
     namespace = facts.get(NAMESPACE, ALL_NAMESPACES, cluster.namespace) or {}
@@ -94,10 +114,8 @@ def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[Result
         yield failure_row(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
         return
     if values and values.get("enforce") != "true":
-        yield failure_row(
-            f"{describe_object(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits",
-            export,
-        )
+        message = f"{describe_object(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits"
+        yield failure_row(message, export)
 
 
 def check_probe(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -150,9 +168,7 @@ def check_exempt_pools(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield good("not needed: no pool is exempt")
     for cluster in clusters:
         warnings = list(_warn_of_missing_pools(facts, cluster))
-        yield from warnings
-        if not warnings:
-            yield good(f"{cluster.namespace}/{cluster.name}: not gated: {', '.join(cluster.exempt.keys)}")
+        yield from warnings or [good(f"{_qualified_name(cluster)}: not gated: {', '.join(cluster.exempt.keys)}")]
 
 
 def _warn_of_missing_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -167,45 +183,20 @@ def _warn_of_missing_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[Res
 
     for name in cluster.exempt.machine_deployments:
         if name not in pool_names:
-            message = (
-                f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, pool_names)}"
-            )
+            message = f"{_qualified_name(cluster)} has no MachineDeployment {name}{did_you_mean(name, pool_names)}"
             yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
-
-
-def _check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Check that the installed admission policy and the config file exempt the same pools.
-
-    If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
-    """
-    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
-    if not policy:
-        return
-
-    exempt_in_policy = set(read_policy(policy, cluster.name).exempt_pool_keys)
-    fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
-    mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
-    for pool_key in sorted(mismatched_pools):
-        pool = f"{pool_key} of {cluster.namespace}/{cluster.name}"
-        if pool_key in exempt_in_policy:
-            yield failure_row(f"the applied policy exempts {pool}, but the config file does not", fix)
-        else:
-            yield failure_row(f"the applied policy holds the exempt pool {pool}", fix)
 
 
 def check_overrides(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail for each override from `gate open` that can still admit a removal."""
     close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = []
-    permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) or {}
-    for override in parse_gate(permit).overrides:
+    for override in parse_gate(_get_permit(facts, cluster) or {}).overrides:
         if _is_in_effect(facts, cluster, override):
             target = f"{override.kind} {override.name}"
             message = f"{target} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
             rows.append(failure_row(message, close))
-    yield from rows
-    if not rows:
-        yield good(f"{cluster.namespace}/{cluster.name}: none is open")
+    yield from rows or [good(f"{_qualified_name(cluster)}: none is open")]
 
 
 def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> bool:
@@ -246,8 +237,7 @@ def check_leftover_bindings(facts: DoctorFacts) -> Iterator[ResultRow]:
         leftover_bindings = []  # this Kubernetes is too old to have bindings
 
     for name in leftover_bindings:
-        cluster = cluster_by_binding[name]
-        subject = f"{cluster.namespace}/{cluster.name}"
+        subject = _qualified_name(cluster_by_binding[name])
         message = f"{subject} is in watch mode but still has a binding; deleting it releases all held pools"
         yield failure_row(message, f"kubectl delete {BINDING.name.lower()} {name}")
     if not leftover_bindings:

@@ -23,7 +23,6 @@ def check_claims_and_secrets(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 
 def _check_need(facts: DoctorFacts, hook: str, need: PodDependency) -> ResultRow:
-    """Check one claim, Secret or key of a Secret that a hook's pod needs."""
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
     describe_command = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
@@ -88,18 +87,15 @@ def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[s
     """
     yield from find_service_accounts(dict(template))
 
-    for call in _steps_and_tasks(template):
+    calls: list[Object] = []
+    for parallel_steps in template.get("steps") or ():
+        calls += parallel_steps
+    calls += get_list(template, "dag", "tasks")
+
+    for call in calls:
         name = get_str(call, "template")
         if name in unvisited:
             # Templates may call each other, so each one is taken out when it is visited.
             yield from _find_accounts(unvisited.pop(name), unvisited)
         else:
             yield from _find_accounts(get_dict(call, "inline"), unvisited)
-
-
-def _steps_and_tasks(template: Object) -> list[Object]:
-    calls: list[Object] = []
-    for parallel_steps in template.get("steps") or ():
-        calls += parallel_steps
-    calls += get_list(template, "dag", "tasks")
-    return calls

@@ -29,8 +29,7 @@ _CANNOT_EXECUTE_MESSAGE = re.compile(
 _CANNOT_EXECUTE_CODES = (64, 126, 127, 132)
 """Argo's executor exits with 64 if it cannot start the command, a loader with 126 or 127, and SIGILL gives 132."""
 _CANNOT_PULL_REASONS = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
-_NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun")
-"""The reasons of a terminated container that has never had a process."""
+_NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun")  # of a container that has never had a process
 _REBUILD = (
     "build the image for every Node's architecture (docs/install.md), and push it under a new tag,\n"
     "because Nodes keep the old one; set image.tag in rollout.yaml, then\n"
@@ -42,8 +41,7 @@ class _Container(NamedTuple):
     """A container that runs the orchestrator's own code from the step image."""
 
     pod: Object
-    state: Object
-    """Empty until the kubelet reports."""
+    state: Object  # empty until the kubelet reports
     is_init: bool
 
 
@@ -195,6 +193,5 @@ def _report_start_failure(container: _Container) -> ResultRow:
     if not cause:
         # A pod that is not scheduled has only conditions.
         messages = [get_str(condition, "message") for condition in get_list(pod, "status", "conditions")]
-        summary = join_truncated(filter(None, messages), _MAX_CONDITIONS_SHOWN)
-        cause = summary or "no reason reported"
+        cause = join_truncated(filter(None, messages), _MAX_CONDITIONS_SHOWN) or "no reason reported"
     return failure_row(f"{describe_object(pod)} does not start: {cause}", command)

@@ -18,7 +18,6 @@ from workflows.manifests.hooks.stripping import strip_python_hooks
 from workflows.submission.workflow import APPLY_COMMAND
 
 APPLY_MANAGEMENT_OVERLAY = "kubectl apply -k overlay/management/capi-rollout"
-"""The command that applies the exported Roles, admission policies and other objects of the management overlay."""
 
 
 def check_namespaces(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -68,10 +67,8 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
     exported_spec = _without_images(exported["spec"])
     paths = list(find_differing_paths(applied_spec, exported_spec, "spec"))
     if paths:
-        yield warning_row(
-            f"{describe_object(applied)} differs from what export writes: {join_truncated(paths)}",
-            "capi-rollout export --diff",
-        )
+        message = f"{describe_object(applied)} differs from what export writes: {join_truncated(paths)}"
+        yield warning_row(message, "capi-rollout export --diff")
     else:
         yield good(f"{namespace}/{WORKFLOW_TEMPLATE} matches the export")
 
@@ -103,9 +100,7 @@ def _parameter_signatures(template: Object) -> list[tuple[str, list[str]]]:
     arguments = get_list(template, "spec", "arguments", "parameters")
     signatures = [("arguments", _signature(arguments))]
     for step in get_list(template, "spec", "templates"):
-        name = get_str(step, "name")
-        inputs = get_list(step, "inputs", "parameters")
-        signatures.append((name, _signature(inputs)))
+        signatures.append((get_str(step, "name"), _signature(get_list(step, "inputs", "parameters"))))
     return signatures
 
 

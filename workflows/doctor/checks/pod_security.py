@@ -18,8 +18,7 @@ from workflows.manifests.pod_security import restricted_container_context
 
 LABEL_PREFIX = "pod-security.kubernetes.io"
 _FORBIDDEN_VALUES = {"privileged": True, "runAsNonRoot": False, "runAsUser": 0, "procMount": "Unmasked"}
-_LENIENT_LEVELS = (None, "privileged", "baseline")
-"""Kubernetes treats any other value of a label as `restricted`."""
+_LENIENT_LEVELS = (None, "privileged", "baseline")  # Kubernetes treats any other value of a label as `restricted`
 
 
 def check_pod_security(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -42,36 +41,6 @@ def _restricting_mode(facts: DoctorFacts, name: str) -> str:
         if get_label(namespace, f"{LABEL_PREFIX}/{mode}") not in _LENIENT_LEVELS:
             return mode
     return ""
-
-
-def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Report a generated EventBus that runs as root in a restricted namespace.
-
-    The applied EventBus passes if it has any security context, because the user may have added one with a patch.
-    """
-    site = facts.site
-    bus = site.events.event_bus
-    if not site.has_trigger or bus.jetstream is None:
-        return  # `export` generates no EventBus
-    if bus.jetstream.restricted:
-        return
-
-    namespace = site.trigger_namespace
-    mode = _restricting_mode(facts, namespace)
-    if not mode:
-        return
-
-    applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
-    if get_dict(applied, "spec", "jetstream", "securityContext"):
-        return
-
-    label_text = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted"
-    message = f"{label_text}, but EventBus {namespace}/{bus.name} runs as root"
-    fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
-    if mode == "enforce":
-        yield failure_row(f"{message}, so its next pods are refused", fix)
-    else:
-        yield warning_row(message, fix)
 
 
 def _check_executor(facts: DoctorFacts, label_text: str, *, enforced: bool) -> Iterator[ResultRow]:
@@ -122,3 +91,33 @@ def _find_violations(context: Object) -> Iterator[str]:
     for key in ("seccompProfile", "appArmorProfile"):
         if get_str(context, key, "type") == "Unconfined":
             yield f"has an Unconfined {key}"
+
+
+def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Report a generated EventBus that runs as root in a restricted namespace.
+
+    The applied EventBus passes if it has any security context, because the user may have added one with a patch.
+    """
+    site = facts.site
+    bus = site.events.event_bus
+    if not site.has_trigger or bus.jetstream is None:
+        return  # `export` generates no EventBus
+    if bus.jetstream.restricted:
+        return
+
+    namespace = site.trigger_namespace
+    mode = _restricting_mode(facts, namespace)
+    if not mode:
+        return
+
+    applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
+    if get_dict(applied, "spec", "jetstream", "securityContext"):
+        return
+
+    label_text = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted"
+    message = f"{label_text}, but EventBus {namespace}/{bus.name} runs as root"
+    fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
+    if mode == "enforce":
+        yield failure_row(f"{message}, so its next pods are refused", fix)
+    else:
+        yield warning_row(message, fix)

@@ -78,7 +78,6 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
 
 
 def _upgrade_advice(image: str, version: Version) -> str:
-    """Return a sentence that says to which release to upgrade a controller that is too old."""
     oldest = next(supported for supported in OLDEST_SUPPORTED[image] if supported > version)
     if image != CAPI_IMAGE:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
@@ -101,15 +100,11 @@ def _upgrade_advice(image: str, version: Version) -> str:
 
 
 def minor_release(version: Version) -> tuple[int, int]:
-    """Return the version without its patch number, such as (1, 11) for 1.11.2."""
     return version[:2]
 
 
 def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
-    """Return whether a version is supported.
-
-    `oldest_patches` lists the oldest supported patch of each minor release; later minor releases also pass.
-    """
+    """`oldest_patches` has the oldest supported patch of each minor release. Later minor releases also pass."""
     for oldest_patch in oldest_patches:
         if minor_release(oldest_patch) == minor_release(version):
             return version >= oldest_patch
@@ -117,7 +112,6 @@ def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool
 
 
 def find_deployments(facts: DoctorFacts, image: str) -> list[Object]:
-    """Return the Deployments that run this image."""
     deployments = facts.list_objects(DEPLOYMENT, ALL_NAMESPACES)
     return [deployment for deployment in deployments if find_container(deployment, image)]
 

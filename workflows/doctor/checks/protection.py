@@ -25,7 +25,6 @@ from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT,
 from workflows.site import Cluster, strict
 
 EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
-
 _POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 

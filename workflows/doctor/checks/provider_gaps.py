@@ -53,10 +53,8 @@ def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resu
     if not account or not policy:
         return
     if read_policy(policy, cluster.name).gated_service_account != account:
-        yield failure_row(
-            f"the applied policy does not hold ServiceAccount {account}",
-            f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}",
-        )
+        message = f"the applied policy does not hold ServiceAccount {account}"
+        yield failure_row(message, f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}")
 
 
 def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -72,12 +70,7 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
         controllers = _find_controllers(facts, cluster, adapter)
         gap = find_gap(pool, GateEvidence(controllers=controllers))
         if gap and gap.upgrade_message:
-            row = ResultRow(
-                Severity.UNKNOWN,
-                f"{pool} {gap.cause}",
-                next_command=gap.fix_message,
-                upgrade_message=gap.upgrade_message,
-            )
+            row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", gap.fix_message, gap.upgrade_message)
             yield row.for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 
@@ -136,8 +129,7 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
         return gap
 
     # The exported policy would hold the pool, but the applied one may differ from it.
-    applied_policy = read_policy(policy, cluster.name)
-    return find_gap(pool, replace(evidence, policy=applied_policy))
+    return find_gap(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
 
 
 def _control_plane_pool(live_cluster: Object, adapter: Adapter | None) -> GatedPool:

@@ -15,12 +15,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 
 STALL_THRESHOLD = timedelta(minutes=5)
-"""Time without a Lease renewal after which a run counts as stalled.
-
-A step renews it every 15 s, but a pod must start between two steps.
-"""
-
-NOT_STARTED_MESSAGE = "has not started; the workflow controller may be down or at its parallelism limit"
+"""A run has stalled after this long without renewing its Lease. A step does so every 15 s, but its pod must start."""
 
 
 def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -39,8 +34,10 @@ def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
         if stall := _describe_stall(facts, lease, namespace, active_runs):
             rows.append(failure_row(stall))
     for name, run in active_runs.items():
-        if _is_late_to_start(facts, run):
-            rows.append(warning_row(f"{name}: {NOT_STARTED_MESSAGE}"))
+        # A run has a phase once the controller has picked it up.
+        if not get_str(run, "status", "phase") and facts.now - creation_time(run) > STALL_THRESHOLD:
+            message = f"{name}: has not started; the workflow controller may be down or at its parallelism limit"
+            rows.append(warning_row(message))
     rows += [_suspension_row(run) for run in active_runs.values() if is_suspended(run)]
 
     yield from rows
@@ -56,22 +53,8 @@ def _suspension_row(run: Object) -> ResultRow:
     if get_str(run, "spec", "shutdown"):
         message = f"{describe_object(run)} was stopped, but cannot end while it is suspended in Argo"
         return failure_row(message, f"capi-rollout stop {cluster_flag}")
-    return warning_row(
-        f"{describe_object(run)} is suspended in Argo, so newer runs wait", f"capi-rollout explain {cluster_flag}"
-    )
-
-
-def _is_late_to_start(facts: DoctorFacts, run: Object) -> bool:
-    if get_str(run, "status", "phase"):
-        return False  # the controller has picked it up
-    return facts.now - creation_time(run) > STALL_THRESHOLD
-
-
-def _should_renew_lease(active_run: Object | None) -> bool:
-    """Return whether the run has a step that renews the Lease. A finished run is passed as None."""
-    if active_run is None:
-        return False
-    return not in_queue_since(active_run) and not is_suspended(active_run)
+    message = f"{describe_object(run)} is suspended in Argo, so newer runs wait"
+    return warning_row(message, f"capi-rollout explain {cluster_flag}")
 
 
 def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_runs: dict[str, Object]) -> str | None:
@@ -88,7 +71,8 @@ def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_ru
         return None
 
     run = active_runs.get(holder.workflow_name)
-    if holder.namespace == namespace and not _should_renew_lease(run):
+    # Only a run that has a step renews the Lease.
+    if holder.namespace == namespace and (run is None or in_queue_since(run) or is_suspended(run)):
         return None
 
     time_since_renewal = format_duration(facts.now - renewed_at)

@@ -9,7 +9,6 @@ address, or it keeps data on the Node's disk. For scheduling, free capacity and 
 import re
 from collections.abc import Callable, Iterator
 from pathlib import PurePosixPath
-from typing import NamedTuple
 
 from guards.kube.errors import KubeError
 from guards.kube.fields import (
@@ -35,15 +34,11 @@ from workflows.holding.deployments import find_container, read_flag
 _MANUAL = "docs/install.md#self-managed-clusters"
 _ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
 _MOVE_THE_DATA = f"give it a volume that other Nodes can mount:\n{_MANUAL}"
+_MOVE_THE_ADDRESS = f"give it an address that moves between Nodes:\n{_MANUAL}"
 _SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run")
 """The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
-
 _REQUIRED_AFFINITY = "requiredDuringSchedulingIgnoredDuringExecution"
-
-_MOVE_THE_ADDRESS = "give it an address that moves between Nodes:\ndocs/install.md#self-managed-clusters"
-
-_SIDERO_UNSET_VALUES = ("", "-")
-"""The values with which Sidero treats a flag as not set."""
+_SIDERO_UNSET_VALUES = ("", "-")  # with these, Sidero treats a flag as not set
 
 
 def check_self_managed(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -90,38 +85,12 @@ def _check_placement(subject: str, spec: Object, nodes: list[Object]) -> Iterato
         yield warning_row(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
 
 
-def _is_system_path(path: str) -> bool:
-    return any(PurePosixPath(path).is_relative_to(root) for root in _SYSTEM_PATHS)
-
-
-def _check_volumes(facts: DoctorFacts, deployment: Object) -> Iterator[ResultRow]:
-    """Warn about each host path and node-local claim in which the Deployment keeps data."""
-    for volume in get_list(pod_spec(deployment), "volumes"):
-        path = get_str(volume, "hostPath", "path")
-        if path and not _is_system_path(path):
-            yield warning_row(f"{describe_object(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
-
-    for claim in claims_of(deployment):
-        for node in facts.nodes_with_claim(claim):
-            yield warning_row(
-                f"{describe_object(deployment)} mounts the claim {claim}, which is on Node {node}", _MOVE_THE_DATA
-            )
-
-
-class Placement(NamedTuple):
-    """The Nodes on which a pod may run."""
-
-    eligible_nodes: list[Object]
-    constraints: list[str]
-    """A description of each constraint that excludes other Nodes, such as "its nodeSelector"."""
-
-
-def _find_placement(pod_spec: Object, nodes: list[Object]) -> Placement:
+def _find_placement(pod_spec: Object, nodes: list[Object]) -> tuple[list[Object], list[str]]:
     """Return the Nodes that can take the pod, and a description of each constraint that has excluded a Node."""
     # A pod with a nodeName bypasses the scheduler.
     if name := get_str(pod_spec, "nodeName"):
         named_nodes = [node for node in nodes if get_str(node, "metadata", "name") == name]
-        return Placement(named_nodes, constraints=["its nodeName"])
+        return named_nodes, ["its nodeName"]
 
     constraints = []
     for description, admits in _FILTERS.items():
@@ -129,7 +98,7 @@ def _find_placement(pod_spec: Object, nodes: list[Object]) -> Placement:
         if len(remaining) < len(nodes):
             constraints.append(description)
         nodes = remaining
-    return Placement(nodes, constraints)
+    return nodes, constraints
 
 
 def _matches_selector(pod_spec: Object, node: Object) -> bool:
@@ -238,3 +207,16 @@ def _announces_host_address(deployment: Object) -> bool:
         if get_str(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
             return read_flag(deployment, "api-endpoint", image=SIDERO_IMAGE) in _SIDERO_UNSET_VALUES
     return False
+
+
+def _check_volumes(facts: DoctorFacts, deployment: Object) -> Iterator[ResultRow]:
+    """Warn about each host path and node-local claim in which the Deployment keeps data."""
+    for volume in get_list(pod_spec(deployment), "volumes"):
+        path = get_str(volume, "hostPath", "path")
+        if path and not any(PurePosixPath(path).is_relative_to(root) for root in _SYSTEM_PATHS):
+            yield warning_row(f"{describe_object(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
+
+    for claim in claims_of(deployment):
+        for node in facts.nodes_with_claim(claim):
+            message = f"{describe_object(deployment)} mounts the claim {claim}, which is on Node {node}"
+            yield warning_row(message, _MOVE_THE_DATA)

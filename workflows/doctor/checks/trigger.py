@@ -173,7 +173,6 @@ def _was_created_after(resource: Object | None, generation: ControlPlaneGenerati
 
 
 def _covers_control_plane(run: Object, generation: ControlPlaneGeneration) -> bool:
-    """Return whether the run includes this control plane."""
     return (
         get_label(run, f"{KEY_PREFIX}cluster") == generation.cluster_name
         and get_label(run, f"{KEY_PREFIX}namespace") == generation.namespace

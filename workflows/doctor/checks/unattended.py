@@ -1,4 +1,4 @@
-"""Checks for unattended operation: the backstop is scheduled, and no credential is about to expire.
+"""Checks for unattended operation: somebody is notified, the backstop is scheduled, and no credential expires soon.
 
 The backstop is a CronWorkflow that starts missed runs and can continue interrupted ones.
 """
@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from guards.core.requests.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
+from guards.core.wording import join_truncated
 from guards.kube.access import MACHINE, SECRET
 from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting
 from guards.parameters import Parameters
@@ -55,6 +56,36 @@ def describe_unreported(site: Site) -> Iterator[str]:
         )
 
 
+def check_receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
+    site = facts.site
+    for name in site.notify_secrets:
+        yield _check_url_secret(facts, name, purpose="notifications", example_url="https://ntfy.sh/TOPIC")
+    if site.backstop_ping:
+        yield _check_url_secret(facts, site.backstop_ping, purpose="pings", example_url="URL")
+
+    without_receiver = [
+        f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)
+    ]
+    if not without_receiver:
+        return
+    if site.monitoring:
+        yield good(f"only Prometheus alerts about {join_truncated(without_receiver)}")
+    else:
+        message = f"nobody would be notified when a rollout of {join_truncated(without_receiver)} fails or waits"
+        yield warning_row(message, "set `notify` in rollout.yaml (docs/alerts.md)")
+
+
+def _check_url_secret(facts: DoctorFacts, secret: str, purpose: str, example_url: str) -> ResultRow:
+    """Check that the Secret has the key `url`. `purpose` names what is sent to that URL."""
+    namespace = facts.site.argo.namespace
+    live_secret = facts.get(SECRET, namespace, secret) or {}
+    if get_str(live_secret, "data", "url"):
+        return good(f"Secret {namespace}/{secret} has a URL")
+    create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example_url}"
+    return failure_row(f"Secret {namespace}/{secret} has no key url, so no {purpose} are sent", create)
+
+
 def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn of each talosconfig, kubeconfig and machine certificate that expires soon."""
     site = facts.site
@@ -73,9 +104,7 @@ def check_expiries(facts: DoctorFacts) -> Iterator[ResultRow]:
             fix = _format_remedy(finding.remedies[0])
             rows.append(warning_row(finding.text, fix).for_cluster(name))
 
-    yield from rows
-    if not rows:
-        yield good(f"no known expiry within {EXPIRY_WARNING_PERIOD.days} days")
+    yield from rows or [good(f"no known expiry within {EXPIRY_WARNING_PERIOD.days} days")]
 
 
 def _format_remedy(remedy: Remedy) -> str:

@@ -37,9 +37,8 @@ def check_workload_comparison(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield good("not enabled: preconditions.workloads is false")
     else:
         effect = "a new Node that is Ready lets the rollout continue, even if its pods fail"
-        yield warning_row(
-            f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", _ENABLE_WORKLOADS_ADVICE
-        )
+        message = f"preconditions.workloads is not set, so {effect} (docs/workloads.md)"
+        yield warning_row(message, _ENABLE_WORKLOADS_ADVICE)
 
 
 def _check_crd(facts: DoctorFacts) -> ResultRow:
@@ -52,9 +51,8 @@ def _check_crd(facts: DoctorFacts) -> ResultRow:
         return failure_row(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
     missing_fields = _declared_fields(objects.build_crd()) - _declared_fields(applied_crd)
     if missing_fields:
-        return failure_row(
-            "the RolloutPermit CRD is from an earlier release, so runs cannot record workloads", _APPLY_CRD
-        )
+        message = "the RolloutPermit CRD is from an earlier release, so runs cannot record workloads"
+        return failure_row(message, _APPLY_CRD)
     return good("the RolloutPermit CRD can record what worked on a Node")
 
 
@@ -83,10 +81,10 @@ def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
     for cluster in facts.site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
         if name in facts.undrained_workloads:
-            yield _check_cluster(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
+            yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
 
 
-def _check_cluster(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:
+def _check_undrained(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:
     """Return the result for one cluster. If its pods could not be read, advise how to give runs access to them."""
     if not undrained.warning_message:
         return good("the control-plane Nodes are tainted, and run no application")

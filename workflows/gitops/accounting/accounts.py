@@ -4,8 +4,8 @@ A difference is an object that the range changes, and a doubt is a change whose 
 `model`). One difference can lead to more: an edited ConfigMap may supply a variable to a MachineDeployment, which may
 then differ too. A file is reported as unread if such a chain ends in a doubt.
 
-An applier is an Argo CD Application, a Flux object or a folder that applies objects. A blind spot is a reason why its
-objects may differ in more than their manifests show, such as an edited field that `plan` does not evaluate.
+A blind spot is a reason why an applier's objects may differ in more than their manifests show, such as an edited field
+that `plan` does not evaluate.
 
 `ChangeTracer` works in four stages:
 
@@ -21,7 +21,6 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
-from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from workflows.gitops.accounting import appliers, topology
@@ -54,19 +53,8 @@ from workflows.yamls.located import SourceLocation
 AccountingEntry = FileClassification | ObjectDiff | Doubt | VerifyFinding
 
 
-class _DifferenceKey(NamedTuple):
-    """Identifies a difference by `id()`, because several appliers can build objects of the same kind and name."""
-
-    applier_id: int
-    object_id: int
-    blind_spot: BlindSpot | None
-
-
 class ChangeTracer:
-    """Collects the differences and doubts of a git range.
-
-    Call `trace_changes` first, and then `classify_files` for the result.
-    """
+    """Collects the differences and doubts of a git range. Call `trace_changes`, and then `classify_files`."""
 
     def __init__(self, git_range: GitRange, machine_changes: MachineChanges) -> None:
         self.git_range = git_range
@@ -74,8 +62,7 @@ class ChangeTracer:
 
         self.differences: list[ObjectDiff] = []
         self.doubts: list[Doubt] = []
-        self.findings: list[VerifyFinding] = []
-        """Warnings that do not make a file unread."""
+        self.findings: list[VerifyFinding] = []  # warnings that do not make a file unread
         self.changed_applier_labels: set[str] = set()
         """The labels of the appliers whose files or manifests have changed."""
         self.files_by_application_chart: dict[str, set[str]] = {}
@@ -84,7 +71,7 @@ class ChangeTracer:
         self._unrelated_doubts: list[Doubt] = []
         self._default_classifications: dict[str, FileClassification] = {}
         """The classification of each file that has been followed, unless a difference or a doubt says more."""
-        self._visited_differences: set[_DifferenceKey] = set()
+        self._visited_differences: set[tuple[int, int, BlindSpot | None]] = set()
 
         self._consumer_tracers = [ConsumerTracer(tree) for tree in git_range.trees]
         self._chart_classifiers = {id(tree): ChartClassifier(tree) for tree in git_range.trees}
@@ -169,7 +156,8 @@ class ChangeTracer:
 
     def _record_difference(self, difference: ObjectDiff) -> list[Doubt | ObjectDiff]:
         """Store a difference unless it is known already, and return what follows from it."""
-        key = _DifferenceKey(id(difference.applier), id(difference.latest_object), difference.blind_spot)
+        # Several appliers can build objects of the same kind and name, so both are identified by `id()`.
+        key = id(difference.applier), id(difference.latest_object), difference.blind_spot
         if key in self._visited_differences:  # objects can depend on each other in a cycle
             return []
         self._visited_differences.add(key)

@@ -42,8 +42,7 @@ from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
 
 _CHART_METADATA_FILES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
-_MAX_SHOWN_KEYS = 4
-"""How much of a field's path a message shows, as in `spec.source.helm.parameters`."""
+_MAX_SHOWN_KEYS = 4  # how much of a field's path a message shows, as in `spec.source.helm.parameters`
 
 TIMING_FIELDS = (
     "spec.interval",
@@ -64,6 +63,51 @@ TIMING_FIELDS = (
     "metadata.finalizers",
 )
 """The fields of an applier or a Flux source that decide when something is applied, but not what."""
+
+
+def _source_fields(*names: str) -> list[str]:
+    """Return the paths of these fields in an Application, which has either `source` or `sources`."""
+    fields = []
+    for name in names:
+        fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
+    return fields
+
+
+_RENDERED_FIELDS = (
+    "apiVersion",
+    "spec.path",
+    "spec.targetNamespace",
+    "spec.namePrefix",
+    "spec.nameSuffix",
+    "spec.patches",
+    "spec.patchesJson6902",
+    "spec.patchesStrategicMerge",
+    "spec.components",
+    "spec.commonMetadata",
+    "spec.postBuild",
+    "spec.values",
+    "spec.valuesFrom",
+    "spec.releaseName",
+    "spec.chart.spec.valuesFiles",
+    "spec.chart.spec.chart",
+    "spec.prune",
+    "spec.deletionPolicy",
+    *_source_fields("path", "directory.recurse", "directory.include", "directory.exclude"),
+    *_source_fields("helm.valueFiles", "helm.values", "helm.valuesObject", "helm.parameters", "helm.releaseName"),
+    *_source_fields("kustomize.patches", "kustomize.components", "kustomize.namespace", "kustomize.namePrefix"),
+    *_source_fields(
+        "kustomize.nameSuffix", "kustomize.commonLabels", "kustomize.commonAnnotations", "kustomize.replicas"
+    ),
+)
+"""The fields whose effect shows in the rendered objects."""
+_SOURCE_SELECTING_FIELDS = (
+    "spec.sourceRef",
+    "spec.chartRef",
+    "spec.chart",
+    "spec.sourceHydrator",
+    *_source_fields("repoURL", "targetRevision", "ref"),
+)
+"""The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""
 
 
 def assess_applier(git_range: GitRange, change: ApplierChange) -> Doubt | BlindSpot | None:
@@ -93,11 +137,10 @@ def assess_applier(git_range: GitRange, change: ApplierChange) -> Doubt | BlindS
         )
 
     if _is_removed_application(change) and any(manifest.is_host for manifest in change.applier.objects):
-        message = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
         return Doubt(
             subject_name=applier_name,
             location=change.location,
-            message=message,
+            message="is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster",
             changed_files=files,
             is_always_reported=True,
         )
@@ -341,48 +384,3 @@ def _chart_folders(tree: Tree, applier: Applier, build: Build, changed_files: Pa
     else:  # without a manifest, one applier stands for all the charts that nothing refers to
         for path in changed_files:
             yield tree.charts.find_chart_folder(path)
-
-
-def _source_fields(*names: str) -> list[str]:
-    """Return the paths of these fields in an Application, which has either `source` or `sources`."""
-    fields = []
-    for name in names:
-        fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
-    return fields
-
-
-_RENDERED_FIELDS = (
-    "apiVersion",
-    "spec.path",
-    "spec.targetNamespace",
-    "spec.namePrefix",
-    "spec.nameSuffix",
-    "spec.patches",
-    "spec.patchesJson6902",
-    "spec.patchesStrategicMerge",
-    "spec.components",
-    "spec.commonMetadata",
-    "spec.postBuild",
-    "spec.values",
-    "spec.valuesFrom",
-    "spec.releaseName",
-    "spec.chart.spec.valuesFiles",
-    "spec.chart.spec.chart",
-    "spec.prune",
-    "spec.deletionPolicy",
-    *_source_fields("path", "directory.recurse", "directory.include", "directory.exclude"),
-    *_source_fields("helm.valueFiles", "helm.values", "helm.valuesObject", "helm.parameters", "helm.releaseName"),
-    *_source_fields("kustomize.patches", "kustomize.components", "kustomize.namespace", "kustomize.namePrefix"),
-    *_source_fields(
-        "kustomize.nameSuffix", "kustomize.commonLabels", "kustomize.commonAnnotations", "kustomize.replicas"
-    ),
-)
-"""The fields whose effect shows in the rendered objects."""
-_SOURCE_SELECTING_FIELDS = (
-    "spec.sourceRef",
-    "spec.chartRef",
-    "spec.chart",
-    "spec.sourceHydrator",
-    *_source_fields("repoURL", "targetRevision", "ref"),
-)
-"""The fields that can point an applier at another repository, revision or chart, which `plan` does not fetch."""

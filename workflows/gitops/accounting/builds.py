@@ -7,10 +7,6 @@ ambiguous YAML, or a Flux variable of unknown value.
 
 For example, a commit edits a file of a `secretGenerator`. Both builds show the same empty value in the Secret, so a
 comparison of the builds alone would report that nothing changes.
-
-After a build, Flux replaces each `${NAME}` with a value from the Kustomization's `spec.postBuild`, which can refer to
-ConfigMaps and Secrets. `plan` reads only the ConfigMaps of this repository. If a commit changes `${OLD}` to `${NEW}`
-and a Secret may define them, the effect is unknown. A *use* is a field that contains a variable.
 """
 
 import os
@@ -194,8 +190,9 @@ def _has_generator_entry_changed(commits: GitRange, folder: str, entry: YamlNode
 def _find_variable_blind_spots(change: ApplierChange) -> Iterator[tuple[AppliedObject, BlindSpot]]:
     """Yield the objects in which Flux's variable substitution may now give another result.
 
-    A source of variables that is not read, such as a Secret, may set any variable. Even if the Secret stays the same,
-    an object changes when it starts to use another of those variables.
+    After a build, Flux replaces each `${NAME}` with a value from `spec.postBuild`, which can refer to ConfigMaps and
+    Secrets. `plan` reads only the ConfigMaps of this repository, and any other source may set any variable. Even if a
+    Secret stays the same, an object thus changes when a *use*, a field with a variable, goes from `${OLD}` to `${NEW}`.
     """
     after, before = change.after, change.before
     if not (after and after.manifest and before and before.manifest):

@@ -9,15 +9,14 @@ its pools elsewhere, and nothing in the chart's name, namespace, values or neigh
 1. The tree applies a pool, and nothing of this applier is unrendered except charts and their values.
 2. The applier's rendered objects are parts of ordinary applications, or data such as ConfigMaps and Secrets.
 3. It shares no namespace, folder or name with a cluster or a provider (`_shares_location_with_machines`).
-4. No name of the release or its charts has a word such as `workers` (`chart_names`).
+4. No name of the release or its charts has a word such as `workers` (`_chart_names`).
 5. There is no hint in its own files (`_own_texts`), or in what surrounds it (`_surrounding_texts`).
 
 False does not mean that the chart affects machines, only that this cannot be ruled out.
 
 A *release* is the object that installs the chart, usually a HelmRelease or an Application. It is `applier.manifest`,
 which is None for a plain folder. Its *parent* is the applier that applies the release itself. Two objects with the same
-`root.place`, a file and line, come from the same manifest.
-A chart can also come from `helmCharts` in a kustomization.
+`root.place`, a file and line, come from the same manifest. A chart can also come from `helmCharts` in a kustomization.
 """
 
 import os

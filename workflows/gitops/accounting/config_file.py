@@ -116,12 +116,10 @@ def _referenced_files(config: YamlNode) -> Iterator[str]:
 class _SettingKey(NamedTuple):
     namespace: str
     pool: str
-    setting: str
-    """The name that a message gives the setting, such as "version" or "machine template"."""
+    setting: str  # the name that a message gives the setting, such as "version" or "machine template"
 
 
-PoolSettings = dict[_SettingKey, Any]
-"""The value of each setting that shapes the machines of a pool."""
+PoolSettings = dict[_SettingKey, Any]  # the value of each setting that shapes the machines of a pool
 
 
 def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:

@@ -254,11 +254,9 @@ def _edits_only_harmless_fields(difference: ObjectDiff) -> bool:
 def _configures_argo_cd(changed_object: Object, changed_keys: set[str] | None) -> bool:
     if changed_object.label(_ARGO_CD_LABEL):
         return True
-    return changed_object.name == ARGO_CD_CONFIG_MAP and not _are_health_checks(changed_keys)
-
-
-def _are_health_checks(changed_keys: set[str] | None) -> bool:
-    return changed_keys is not None and all(key.startswith("resource.customizations.health.") for key in changed_keys)
+    if changed_object.name != ARGO_CD_CONFIG_MAP:
+        return False
+    return changed_keys is None or not all(key.startswith("resource.customizations.health.") for key in changed_keys)
 
 
 def _find_namespace_doubts(tree: Tree, difference: ObjectDiff) -> Iterator[Doubt]:

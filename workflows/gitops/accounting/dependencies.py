@@ -25,8 +25,7 @@ from workflows.yamls.located import YamlNode
 
 T = TypeVar("T")
 
-_VARIABLE_NAME = re.compile(r"\$\{#?(\w+)")
-"""Captures the name in `${NAME}`, `${NAME:=default}` or `${#NAME}`."""
+_VARIABLE_NAME = re.compile(r"\$\{#?(\w+)")  # captures the name in `${NAME}`, `${NAME:=default}` or `${#NAME}`
 _DATA_FIELDS = ("data", "stringData", "binaryData")
 _NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
 """The fields of machine objects that name no ConfigMap or Secret."""

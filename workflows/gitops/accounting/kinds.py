@@ -109,7 +109,6 @@ _ADMISSION_GROUP = "admissionregistration.k8s.io"
 
 
 def classify_resource(resource: Object) -> Role:
-    """Classify the object by its API group and kind."""
     group_and_kind = resource.group, resource.kind
     if is_in_domains(resource.group, MACHINE_DOMAINS):
         return Role.MACHINE

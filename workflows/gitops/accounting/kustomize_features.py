@@ -50,10 +50,8 @@ _SUPPORTED_KEYS = {
     "helmChartInflationGenerator",
 }
 """The kustomization keys that leave each built object as kustomize would."""
-_VALUE_COPYING_KEYS = ("replacements", *UNSUPPORTED_KEYS)
-"""The keys `replacements`, `vars` and `transformers`."""
-_IMAGE_KEYS = {"images", "imageTags"}
-"""The keys that affect only objects with containers."""
+_VALUE_COPYING_KEYS = ("replacements", *UNSUPPORTED_KEYS)  # the keys `replacements`, `vars` and `transformers`
+_IMAGE_KEYS = {"images", "imageTags"}  # the keys that affect only objects with containers
 
 
 def find_rewritten_objects(

@@ -112,11 +112,7 @@ def _manifest_differences(git_range: GitRange, path: str) -> Iterator[ObjectDiff
 
 
 def _classify_program(path: str, deployer: str | None) -> FileClassification | Doubt:
-    """Classify a changed program.
-
-    `deployer` is the program that names a deployment tool: this one, a caller or a callee.
-    It is None if this program takes no part in a deployment.
-    """
+    """Classify a changed program. `deployer` names a deployment tool, and is this program, a caller or a callee."""
     if deployer is None:
         return FileClassification(path, FileStatus.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:

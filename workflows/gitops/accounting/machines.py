@@ -1,7 +1,7 @@
 """Decide whether `plan` understands a difference in a Cluster API object or a host. By default it does not.
 
 Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
-harmless, or they may not know the field. This module tells those cases apart, using `edited_fields`. Any other edit
+harmless, or they may not know the field. This module tells those cases apart, using `EditedFields`. Any other edit
 becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
 
 An `ObjectDiff` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
@@ -56,8 +56,7 @@ _UNDERSTOOD_FIELDS = {
     (CLUSTER.group, "MachineDrainRule"): ("spec",),
 }
 """The fields that are understood, by (group, kind). For pools, templates and Clusters, see `_is_known_field`."""
-_MAX_KEYS_IN_MESSAGE = 8
-"""A message names a deeply nested field by only the start of its path."""
+_MAX_KEYS_IN_MESSAGE = 8  # a message names a deeply nested field by only the start of its path
 
 
 @dataclass

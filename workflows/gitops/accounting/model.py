@@ -1,8 +1,5 @@
 """The data types with which `plan` accounts for each file that a git range changes.
 
-An *applier* is an Argo CD Application, a Flux object or a folder that applies objects to a cluster. A `Tree` is the
-repository at one commit, and an `AppliedObject` is the pair (applier, object).
-
 `plan` renders every applier at both ends of the `GitRange`, and each object that is not the same is an `ObjectDiff`.
 Rendering is not always complete: a variable may come from a Secret, for example. An object can then change in the
 cluster although its rendered manifest stays the same, and a `BlindSpot` says why.
@@ -24,8 +21,7 @@ from workflows.gitops.tree import AppliedObject, Tree
 from workflows.yamls.located import SourceLocation
 
 Paths = frozenset[str]
-TreeApplier = tuple[Tree, Applier]
-"""An applier in the tree of one commit."""
+TreeApplier = tuple[Tree, Applier]  # an applier in the tree of one commit
 
 
 @dataclass(frozen=True)
@@ -61,12 +57,10 @@ class GitRange:
 class BlindSpot(NamedTuple):
     """A reason why objects may differ in more than their manifests show."""
 
-    subject_name: str
-    """The applier or file to report as unread."""
+    subject_name: str  # the applier or file to report as unread
     location: SourceLocation
     message: str
-    changed_files: Paths
-    """The changed files that are the cause."""
+    changed_files: Paths  # the changed files that are the cause
     may_delete_objects: bool = False
     """True if the objects may also be deleted, for example because they move to another Application."""
 
@@ -79,8 +73,7 @@ class ObjectDiff:
     """The object and its applier in the later commit. None if the object is removed."""
     before: AppliedObject | None
     """The object and its applier in the earlier commit. None if the object is new."""
-    changed_files: Paths
-    """The changed files that may be the cause."""
+    changed_files: Paths  # the changed files that may be the cause
     blind_spot: BlindSpot | None = None
     """Why the object may differ in more than its manifests show. None if they show the whole change."""
 
@@ -91,7 +84,6 @@ class ObjectDiff:
 
     @property
     def latest_applied_object(self) -> AppliedObject:
-        """The latest version of the object, with its applier."""
         return self.applied_versions[0]
 
     @property
@@ -101,7 +93,6 @@ class ObjectDiff:
 
     @property
     def latest_object(self) -> Object:
-        """The latest version of the object."""
         _, resource = self.latest_applied_object
         return resource
 
@@ -125,8 +116,7 @@ class ObjectDiff:
 class Doubt:
     """A change that may reach a machine or a host, and whose effect is unknown."""
 
-    subject_name: str
-    """The object, applier or file that the plan lists as unread."""
+    subject_name: str  # the object, applier or file that the plan lists as unread
     location: SourceLocation
     message: str
     changed_files: Paths

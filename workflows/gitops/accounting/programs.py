@@ -41,10 +41,8 @@ _WORD = re.compile(r"/?[\w.-]+")
 
 
 class _Program(NamedTuple):
-    text: str
-    """Its content in all trees of the range."""
-    callees: list[str]
-    """The paths of the scripts that it may run."""
+    text: str  # its content in all trees of the range
+    callees: list[str]  # the paths of the scripts that it may run
 
 
 def is_script_or_ci_file(name: str) -> bool:

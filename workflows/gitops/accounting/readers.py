@@ -11,19 +11,10 @@ The *inputs* of an applier are its own manifest and the objects that supply its 
 `find_applier_changes` works in three steps:
 
 1. `_pair_appliers` matches each applier of the later commit (`after`) with its earlier version (`before`).
-2. `ChangedFileIndex` finds the changed files that either version reads.
+2. `_ChangedFileIndex` finds the changed files that either version reads.
 3. `_add_upstream_files` passes changed files down from parents. Suppose a commit edits only patch.yaml, with which the
    Kustomization `root` sets a variable of the Kustomization `prod`. `prod` reads no changed file, but its own manifest
    now differs, so patch.yaml becomes one of its upstream files.
-
-What an applier reads depends on the kind of each of its builds:
-
-- A chart reads its values files, and its own folder except `crds`.
-- A plugin is assumed to read everything below its folder.
-- A kustomization or a plain folder reads the files that were recorded in `build.file_paths` when it was rendered.
-
-That record can be incomplete: a kustomization may name a transformer or a chart that the rendering does not open. Such
-inputs are added here. A changed file is also found under the paths that reach it through a symlink.
 """
 
 import os
@@ -54,8 +45,7 @@ class ApplierChange:
 
     after: Applier | None
     before: Applier | None
-    changed_files: Paths
-    """The changed files that it reads."""
+    changed_files: Paths  # the changed files that it reads
     changed_manifests: Paths
     """The subset of `changed_files` that are plain manifests, which affect only the objects written in them."""
     changed_upstream_files: Paths = frozenset()
@@ -103,7 +93,15 @@ def find_applier_changes(git_range: GitRange) -> list[ApplierChange]:
 
 
 class _ChangedFileIndex:
-    """An index of the changed files, for finding those that an applier reads."""
+    """An index of the changed files, for finding those that an applier reads. That depends on each of its builds:
+
+    - A chart reads its values files, and its own folder except `crds`.
+    - A plugin is assumed to read everything below its folder.
+    - A kustomization or a plain folder reads the files that were recorded in `build.file_paths` when it was rendered.
+
+    That record can be incomplete: a kustomization may name a transformer or a chart that the rendering does not open.
+    Such inputs are added here. A changed file is also found under the paths that reach it through a symlink.
+    """
 
     def __init__(self, git_range: GitRange) -> None:
         self._git_range = git_range

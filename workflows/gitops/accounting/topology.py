@@ -4,7 +4,7 @@ Cluster API generates the pools of such a Cluster from `spec.topology` and the c
 compare. `plan` predicts the effect of a new version, size or worker template.
 
 `diff_topology` lists the changed fields of one object. `KNOWN_CLUSTER_FIELDS` and `KNOWN_CLASS_FIELDS` say which of
-them are harmless or reported elsewhere, as patches and variables are by `topology_inputs`.
+them are harmless or reported elsewhere, as patches and variables are by `find_class_doubts`.
 
 `plan` does not evaluate a class's patches and variables. It collects such fields as named inputs at both commits, and
 reports the first that differs. For example, a new variable of the pool `gpu` gives the doubt "pool gpu has changed,
@@ -58,12 +58,8 @@ _UPGRADE_DELAY_ANNOTATIONS = (
     "topology.cluster.x-k8s.io/defer-upgrade",
     "topology.cluster.x-k8s.io/hold-upgrade-sequence",
 )
-"""The annotations that hold back the upgrade of a pool in a Cluster's `spec.topology`.
-
-Removing one starts that upgrade.
-"""
-_POOL_INPUT_PREFIX = "pool "
-"""Starts the name of an input that belongs to one worker pool, as in "pool gpu"."""
+"""The annotations that hold back the upgrade of a pool in `spec.topology`. Removing one starts that upgrade."""
+_POOL_INPUT_PREFIX = "pool "  # starts the name of an input that belongs to one worker pool, as in "pool gpu"
 _SIZE_OR_METADATA_VARIABLE = re.compile(r"builtin\.[\w.]*\b(replicas|metadata)")
 """Matches a variable such as `builtin.controlPlane.replicas` in a patch of a ClusterClass."""
 

@@ -25,13 +25,11 @@ from workflows.gitops.appliers.context import RenderContext
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
-MAX_APPLICATIONS = 5_000
-"""The maximum number of Applications that `verify` generates from one ApplicationSet. More raise YamlLimitExceeded."""
+MAX_APPLICATIONS = 5_000  # from one ApplicationSet; more raise YamlLimitExceeded
 
 _EMPTY_MAPPING = YamlNode({}, SourceLocation("", 0))
 
-TemplateValues = dict[str, Any]
-"""The nested parameters of one generated Application."""
+TemplateValues = dict[str, Any]  # the nested parameters of one generated Application
 PLACEHOLDER_PATTERN = re.compile(r"\{\{.*?\}\}", re.DOTALL)
 _FIELD = re.compile(r"\{\{-?\s*\.?([\w.\[\]-]+)\s*-?\}\}")
 """Matches a plain placeholder such as `{{name}}` or `{{ .path.basename }}`."""
@@ -75,10 +73,7 @@ def _matches_selector(selector: YamlNode, parameters: TemplateValues) -> bool:
 def _evaluate_without_selector(
     generator: YamlNode, inherited: TemplateValues, context: RenderContext
 ) -> list[TemplateValues]:
-    """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
-
-    Inside a matrix generator, `inherited` holds the parameters from the previous child generator.
-    """
+    """Return the generator's parameter sets, before its selector filters them."""
     generator = generator.map_scalars(partial(fill_placeholders, values=inherited))
     if (list_generator := generator.at("list")) is not None:
         return _evaluate_list(list_generator, context)
@@ -131,7 +126,6 @@ def _evaluate_matrix(generators: list[YamlNode], context: RenderContext) -> list
 
 
 def check_application_limit(applications: Sized) -> None:
-    """Raise YamlLimitExceeded if an ApplicationSet generates more Applications than the limit."""
     if len(applications) > MAX_APPLICATIONS:
         raise YamlLimitExceeded(f"{MAX_APPLICATIONS:,} Applications in one ApplicationSet")
 

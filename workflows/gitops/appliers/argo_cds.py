@@ -59,7 +59,6 @@ class ArgoCdInstance:
     """One Argo CD instance, represented by its argocd-cm ConfigMap."""
 
     applier: Applier
-    """The Application, Kustomization or folder that applies this Argo CD instance's argocd-cm ConfigMap."""
     config_map: Object
 
     @cached_property
@@ -174,10 +173,7 @@ class ArgoCdInstances:
 def _best_matches(
     instances: list[ArgoCdInstance], rank: Callable[[ArgoCdInstance], tuple[int, ...]]
 ) -> list[ArgoCdInstance]:
-    """Return the Argo CD instances for which the function `rank` gives the highest score.
-
-    If several tie, return all of them.
-    """
+    """Return all the instances that tie for the highest `rank`."""
     scores = {instance: rank(instance) for instance in instances}
     best = max(scores.values())
     return [instance for instance, score in scores.items() if score == best]
@@ -188,11 +184,7 @@ def _is_argocd_cm(resource: Object) -> bool:
 
 
 def _find_config_maps(applier: Applier, raw_config_maps: list[Object]) -> list[Object]:
-    """Return the argocd-cm ConfigMaps that an Application or Kustomization applies.
-
-    If there are none, return its argocd-cm patches, whose base ConfigMap comes from a source that `verify` does not
-    read.
-    """
+    """Return the applier's argocd-cm ConfigMaps, or else its patches of one that comes from an unread source."""
     config_maps = [resource for resource in applier.objects if _is_argocd_cm(resource)]
     if config_maps:
         return config_maps

@@ -8,17 +8,10 @@
 3. Detect the source's type, and render the folder with those options.
 4. If the source names a plugin, report that the real output may differ.
 
-All Applications share one `RenderContext`. It has the parsed files and the renderers for kustomizations
-and charts, and it collects the external sources. Some problems are errors only if the folder has an
-object of a kind that `verify` checks (`is_checked_kind`), such as a machine template.
+Some problems are errors only if the folder has an object of a kind that `verify` checks, such as a machine template.
 
 For a part that cannot be rendered here, such as a plugin's output, the remedy is always to let Argo CD render the
 Application, and to verify that output instead.
-
-A folder of plain files is a *directory source*.
-For example, `directory: {recurse: true, exclude: 'test/*'}` applies every manifest in or below the source's folder,
-except those in `test`. `build_directory` reads the selected files, once for all Applications that select the same. It
-then reports Jsonnet, which `verify` does not evaluate, and the files on which Argo CD would fail.
 """
 
 import os
@@ -57,15 +50,10 @@ KUSTOMIZE_OVERRIDE_KEYS = (
     "components",
     "replicas",
 )
-"""The fields of an Application's `source.kustomize` that Argo CD copies into the kustomization under the same name.
-
-`images` is omitted because it does not affect machines.
-"""
+"""The fields of `source.kustomize` that Argo CD copies into the kustomization. `images` affects no machine."""
 
 SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
-"""The comment marker that makes Argo CD skip a file."""
-MAX_GLOB_EXPANSIONS = 1_000
-"""The maximum number of patterns that the braces in one pattern may expand to."""
+MAX_GLOB_EXPANSIONS = 1_000  # the maximum number of patterns that the braces in one pattern may expand to
 _BRACED_LIST = re.compile(r"(\{[^{}]*\})")
 
 
@@ -83,14 +71,12 @@ def render_application(app: Object, context: RenderContext, generated_app_id: st
         if build := _build_source(app, source, spec, context):
             builds.append(build)
 
-    display_name = f"Application {app.name}"
-    namespace = spec.text("destination", "namespace")
     return Applier(
-        display_name,
+        f"Application {app.name}",
         Engine.ARGO_CD,
         _keep_last_definitions(builds),
         manifest=app,
-        default_namespace=namespace,
+        default_namespace=spec.text("destination", "namespace"),
         destination_cluster_id=_destination_cluster_id(spec, generated_app_id),
         generated_app_id=generated_app_id,
     )
@@ -237,7 +223,12 @@ class _FileSelection(NamedTuple):
 
 
 def _build_directory(app: Object, source: YamlNode, folder: str, context: RenderContext) -> Build:
-    """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
+    """Build a source that is a folder of plain files. Of a duplicate object, Argo CD applies the last one and warns.
+
+    For example, `directory: {recurse: true, exclude: 'test/*'}` applies every manifest in or below the folder, except
+    those in `test`. The files are read once for all Applications that select the same. Jsonnet, which `verify` does not
+    evaluate, is reported, and so are the files on which Argo CD would fail.
+    """
     selection = _FileSelection(
         folder,
         recurse=source.text("directory", "recurse") == "True",

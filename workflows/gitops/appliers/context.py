@@ -29,15 +29,13 @@ from workflows.yamls.located import SourceLocation, YamlNode
 
 DEFAULT_REVISIONS = ("", "HEAD", "main", "master")
 """The git revisions of a source that are assumed to mean the checkout being verified, now or once it is merged."""
-FLUX_BOOTSTRAP_SOURCE = "flux-system"
-"""The name of the source that `flux bootstrap` creates for this repository."""
+FLUX_BOOTSTRAP_SOURCE = "flux-system"  # the name of the source that `flux bootstrap` creates for this repository
 
 
 class _NameIndex(NamedTuple):
     """A lookup table for one list of objects."""
 
-    objects: list[Object]
-    """Kept so that Python does not reuse the list's `id()`, by which the index is cached."""
+    objects: list[Object]  # kept so that Python does not reuse the list's `id()`, by which the index is cached
     by_kind_and_name: dict[tuple[str, str], list[Object]]
 
 
@@ -48,29 +46,21 @@ class RenderContext:
     document_cache: DocumentCache
     manifest_paths: list[str]
     """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
-    file_paths: list[str]
-    """All YAML, JSON and Jsonnet files."""
+    file_paths: list[str]  # all YAML, JSON and Jsonnet files
     repo_paths: RepoPaths
     kustomize_builder: KustomizeBuilder
     flux_builder: KustomizeBuilder
     """The kustomize builder for Flux Kustomizations, which allows references to files anywhere in the repository."""
     charts: Charts
     all_objects: list[Object]
-    """All objects in the repository.
-
-    They are searched for Flux and Argo CD sources, and for ConfigMaps and Secrets that supply values.
-    """
-    folder: str
-    """The folder being verified."""
+    """They are searched for Flux and Argo CD sources, and for ConfigMaps and Secrets that supply values."""
+    folder: str  # the folder being verified
     external_sources: list[ExternalSource] = field(default_factory=list)
     """The sources that could not be read because they are outside this repository, such as remote charts."""
     directory_builds: dict[tuple[str, bool, str, str], Build] = field(default_factory=dict)
     """Cached builds of Argo CD directory sources, by (folder, recurse, include, exclude)."""
     may_apply_any_folder: bool = False
-    """Whether an ApplicationSet could apply any folder in the repository.
-
-    That is so if its source path starts with a template value that cannot be resolved offline.
-    """
+    """True if the source path of an ApplicationSet starts with a template value that cannot be resolved offline."""
     _name_indexes_by_list_id: dict[int, _NameIndex] = field(default_factory=dict)
     """Many Flux objects search the same list, so its index is cached. A list is not hashable, hence its `id()`."""
 
@@ -182,10 +172,7 @@ class RenderContext:
         return texts
 
     def existing_components(self, components: YamlNode, folder: str) -> YamlNode:
-        """Return the kustomize `components` list without the folders that have no kustomization file.
-
-        This implements the option `ignoreMissingComponents`.
-        """
+        """Return `components` without the folders that have no kustomization, as `ignoreMissingComponents` does."""
         existing = []
         for entry in components.items():
             if self.has_kustomization(os.path.normpath(f"{folder}/{entry.value}")):

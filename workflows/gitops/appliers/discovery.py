@@ -3,7 +3,7 @@
 The walk starts at the top-level ones, which nothing else applies, and continues with the child objects that they apply.
 
 One file may be applied to several clusters, with different patches and ConfigMaps. It is then read once for each use,
-and each use is an `ApplierUse` object.
+and each use is an `_ApplierUse`.
 
 For example, a user applies the Application `root` by hand. It deploys the folder `apps`, which holds the Application
 `prod`, and that deploys a Cluster. `find_gitops_appliers` proceeds as follows:
@@ -35,19 +35,10 @@ from workflows.gitops.objects import APPLIER_KINDS, Object
 from workflows.yamls.located import SourceLocation
 from workflows.yamls.reading import YamlLimitExceeded
 
-_MANAGEMENT_CLUSTER = ""
-"""The empty chain of destinations, which identifies the cluster on which a walk starts."""
+_MANAGEMENT_CLUSTER = ""  # the empty chain of destinations, which identifies the cluster on which a walk starts
 
 MAX_APPLIERS = 20_000
 """The maximum number of Applications, Kustomizations and HelmReleases in a repository: 100 clusters with 200 each."""
-
-
-class _VisitKey(NamedTuple):
-    """What makes two visits the same: one manifest, with the same content after patching, on the same cluster."""
-
-    place: SourceLocation
-    manifest_json: str
-    controller_cluster: str
 
 
 @dataclass(frozen=True, eq=False)
@@ -55,18 +46,10 @@ class _ApplierUse:
     """One use of an Application, ApplicationSet, Kustomization or HelmRelease, as its parent applies it."""
 
     manifest: Object
-    sibling_objects: list[Object]
-    """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
+    sibling_objects: list[Object]  # the other objects that are applied together with it
     root_folder: str = ""
-    """For a top-level Argo CD Application or Flux Kustomization, the folder that identifies its management cluster.
-
-    Empty if another object applies this one, or if the repository has only one cluster.
-    """
-    entry_point_path: str = ""
-    """The file or kustomization folder that a user applies by hand to create this Application or Kustomization.
-
-    Empty if another Application or Kustomization applies this one.
-    """
+    """For a top-level use, the folder that identifies its management cluster. Empty if there is only one cluster."""
+    entry_point_path: str = ""  # for a top-level use, the file or kustomization folder that a user applies by hand
 
     @property
     def place(self) -> SourceLocation:
@@ -86,10 +69,8 @@ class _Visit(NamedTuple):
     """A use that the walk has reached."""
 
     use: _ApplierUse
-    ancestors: frozenset[SourceLocation]
-    """Where this use and those that lead to it are defined, to detect cycles."""
-    controller_cluster: str
-    """The cluster that its parent applies it to."""
+    ancestors: frozenset[SourceLocation]  # where this use and those that lead to it are defined, to detect cycles
+    controller_cluster: str  # the cluster that its parent applies it to
 
 
 class _Walk(NamedTuple):
@@ -125,8 +106,7 @@ class _Parent(NamedTuple):
 class _RenderedUse:
     """The cached result of rendering one `_ApplierUse`."""
 
-    use: _ApplierUse
-    """Kept so that Python does not reuse the object IDs in the cache key."""
+    use: _ApplierUse  # kept so that Python does not reuse the object IDs in the cache key
     appliers: list[_Parent]
     external_sources: list[ExternalSource]
 
@@ -207,7 +187,7 @@ def _walk_from(start: _ApplierUse, renderer: _ApplierRenderer) -> _Walk:
     """Collect the appliers breadth first, each with its destination set. One that applies itself is listed once."""
     appliers = []
     uses = []
-    queued = set[_VisitKey]()
+    queued: set[tuple[SourceLocation, str, str]] = set()
     queue = deque([_Visit(start, ancestors=frozenset({start.place}), controller_cluster=_MANAGEMENT_CLUSTER)])
     while queue:
         use, ancestors, controller_cluster = queue.popleft()
@@ -218,7 +198,8 @@ def _walk_from(start: _ApplierUse, renderer: _ApplierRenderer) -> _Walk:
             )
             uses.append(use)
             for child in children:
-                key = _VisitKey(child.place, child.manifest_json, destination)
+                # Two visits are the same if one manifest, equally patched, reaches the same cluster.
+                key = child.place, child.manifest_json, destination
                 if child.place not in ancestors and key not in queued:
                     queued.add(key)
                     queue.append(_Visit(child, ancestors | {child.place}, destination))
@@ -254,17 +235,12 @@ def _prefix_management_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
 
 def _top_level_use(entry_point: Applier, manifest: Object) -> _ApplierUse:
     """Return the use of a manifest that a user applies by hand, with its kustomization or as a single file."""
-    uses_kustomize = bool(entry_point.builds[0].kustomize_folders)
-    if uses_kustomize:
-        return _ApplierUse(
-            manifest, entry_point.objects, root_folder=entry_point.folder, entry_point_path=entry_point.folder
-        )
-    return _ApplierUse(
-        manifest,
-        entry_point.objects,
-        root_folder=os.path.dirname(manifest.file_path),
-        entry_point_path=manifest.file_path,
-    )
+    if entry_point.builds[0].kustomize_folders:
+        root_folder = entry_point_path = entry_point.folder
+    else:
+        root_folder = os.path.dirname(manifest.file_path)
+        entry_point_path = manifest.file_path
+    return _ApplierUse(manifest, entry_point.objects, root_folder, entry_point_path)
 
 
 def is_applier(manifest: Object) -> bool:

@@ -64,22 +64,22 @@ DEFAULT_IGNORED_NAMES = (
 """The files and folders that Flux excludes unless a pattern includes them. See `sourceignore` in fluxcd/pkg."""
 
 
-def render_kustomization(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
-    """Render a Flux Kustomization, and return it together with the objects that it applies.
+class SourceRef(NamedTuple):
+    """A reference to a Flux source, such as the GitRepository flux-system."""
 
-    `siblings` are deployed alongside the Kustomization. They are searched for the objects that it refers to, such as a
-    ConfigMap of variables.
-    """
+    kind: str
+    name: str
+
+
+def render_kustomization(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
+    """Render a Flux Kustomization, and return it together with the objects that it applies."""
     path = manifest.root.text("spec", "path") or "."
-    builds = _build_path(manifest, path, siblings, context)
-    namespace = manifest.root.text("spec", "targetNamespace")
-    label = f"Kustomization {manifest.name}"
     return Applier(
-        label,
+        f"Kustomization {manifest.name}",
         Engine.FLUX,
-        builds,
+        _build_path(manifest, path, siblings, context),
         manifest=manifest,
-        default_namespace=namespace,
+        default_namespace=manifest.root.text("spec", "targetNamespace"),
         destination_cluster_id=kubeconfig_name(manifest),
     )
 
@@ -127,13 +127,6 @@ def _inspect_command(manifest: Object, kind: str, url: str) -> str:
     namespace = shell.name_or_placeholder(manifest.namespace or "flux-system", "NAMESPACE")
     name = shell.name_or_placeholder(manifest.name, "KUSTOMIZATION")
     return f"flux --namespace {namespace} tree kustomization {name}"
-
-
-class SourceRef(NamedTuple):
-    """A reference to a Flux source, such as the GitRepository flux-system."""
-
-    kind: str
-    name: str
 
 
 def is_kustomization(manifest: Object) -> bool:

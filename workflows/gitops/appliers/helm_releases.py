@@ -27,9 +27,8 @@ def render_helm_release(manifest: Object, siblings: list[Object], context: Rende
     chart_ref = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root
     folder = _find_chart_folder(chart_ref, context)
 
-    display_name = f"HelmRelease {manifest.name}"
     applier = Applier(
-        display_name,
+        f"HelmRelease {manifest.name}",
         Engine.HELM,
         builds=[],
         manifest=manifest,

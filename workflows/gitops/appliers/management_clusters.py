@@ -27,25 +27,18 @@ SINGLETON_KINDS = {
     (WORKFLOW_TEMPLATE_KIND.group, WORKFLOW_TEMPLATE_KIND.name),
     ("", "ConfigMap"),
 }
-"""The kinds of objects that a management cluster never defines twice under one name. Among ConfigMaps, only argocd-cm
-counts.
-
-Two files that define the same such object must be meant for different management clusters.
-"""
-_MANAGEMENT_CLUSTER = ""
-"""The destination that stands for the management cluster itself."""
+"""The kinds that a management cluster never defines twice under one name. Among ConfigMaps, only argocd-cm counts."""
+_MANAGEMENT_CLUSTER = ""  # the destination that stands for the management cluster itself
 
 
 class _DeployedObject(NamedTuple):
     """Identifies an object in one cluster."""
 
-    destination: str
-    """The ID of the cluster to which the object is applied."""
+    destination: str  # the ID of the cluster
     key: ObjectKey
 
 
-DefinitionPaths = dict[_DeployedObject, str]
-"""The kustomization folder or the file that defines each object."""
+DefinitionPaths = dict[_DeployedObject, str]  # the kustomization folder or the file that defines each object
 
 
 @dataclass(frozen=True, eq=False)
@@ -54,23 +47,13 @@ class RootApplier:
 
     manifest: Object
     folder: str
-    """The folder of this top-level Argo CD Application or Flux Kustomization."""
-    entry_point_path: str
-    """The path that a user passes to `kubectl apply` to create this top-level Application or Kustomization.
-
-    It is a file or a kustomization folder.
-    """
-    appliers: list[Applier]
-    """This Application or Kustomization, and all those that it deploys directly or indirectly."""
-    has_children: bool
-    """Whether it deploys further Applications, Kustomizations or HelmReleases."""
+    entry_point_path: str  # the file or kustomization folder that a user passes to `kubectl apply`
+    appliers: list[Applier]  # This Application or Kustomization, and all those that it deploys directly or indirectly
+    has_children: bool  # whether it deploys further Applications, Kustomizations or HelmReleases
 
 
 def assign_management_clusters(roots: list[RootApplier]) -> dict[RootApplier, str]:
-    """Map each root to the ID of its management cluster.
-
-    The ID is "" if the clusters cannot be distinguished.
-    """
+    """Map each root to the ID of its management cluster, which is "" if the clusters cannot be distinguished."""
     has_several_clusters = _span_several_clusters(roots)
     roots_by_folder = group_pairs((root.folder if has_several_clusters else "", root) for root in roots)
 

@@ -9,8 +9,7 @@ import re
 from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 
-MAX_PARENT_LEVELS = 8
-"""The number of parent folders to try as the repository root if git does not report it."""
+MAX_PARENT_LEVELS = 8  # the number of parent folders to try as the repository root if git does not report it
 
 
 class RepoPaths:
@@ -61,10 +60,7 @@ class RepoPaths:
         return matches[0] if len(matches) == 1 else None
 
     def find_file(self, path: str) -> str | None:
-        """Return the local path for a file's repository path, or None if its folder is unknown.
-
-        The file may not exist.
-        """
+        """Return the local path of a file, which may not exist, or None if its folder is unknown."""
         folder = self.find_folder(os.path.dirname(path) or ".")
         return os.path.normpath(f"{folder}/{os.path.basename(path)}") if folder else None
 

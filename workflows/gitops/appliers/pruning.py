@@ -1,7 +1,4 @@
-"""Predict what Argo CD, Flux and Helm do with an object that they no longer apply.
-
-An object's *applier* is the Application, Kustomization or HelmRelease that applies it.
-"""
+"""Predict what Argo CD, Flux and Helm do with an object that they no longer apply."""
 
 from enum import Enum, auto
 from typing import NamedTuple

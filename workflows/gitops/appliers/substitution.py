@@ -12,8 +12,8 @@ source defines ZONE, the result depends on whether an unreadable one might:
     ${ZONE}         "", and ZONE is unset       left as it is; ZONE is uncertain, and the object is unresolved
     ${ZONE:=lab}    "lab"                       "lab"; ZONE is uncertain
 
-Flux also has the string operators of a shell.
-If VERSION is `v1.33`, then `${VERSION^}` is `V1.33`, `${VERSION#v}` is `1.33`, and `${VERSION:0:2}` is `v1`.
+Flux also has the string operators of a shell. If VERSION is `v1.33`, then `${VERSION^}` is `V1.33`, `${VERSION#v}` is
+`1.33`, and `${VERSION:0:2}` is `v1`.
 """
 
 import re
@@ -35,12 +35,9 @@ _VARIABLE = re.compile(
     r")?\}"
 )
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
-MAX_NESTING = 5
-"""The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
-_LITERAL_DOLLAR = "\0"
-"""Hides an escaped `$` from the later passes over nested variables."""
-_UNRESOLVED_DOLLAR = "\1"
-"""Hides the `$` of a variable that stays in the text, so that it is not reported as invalid."""
+MAX_NESTING = 5  # the maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`
+_LITERAL_DOLLAR = "\0"  # hides an escaped `$` from the later passes over nested variables
+_UNRESOLVED_DOLLAR = "\1"  # hides the `$` of a variable that stays in the text, so that it is not reported as invalid
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
 VariableSource = tuple[YamlNode, Object | None]
@@ -63,8 +60,7 @@ class PostBuildVariables:
         self.unreadable_source_names: list[str] = []
         self.uncertain_names: set[str] = set()
         """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
-        self.invalid_nodes: list[YamlNode] = []
-        """Strings with invalid variable syntax, on which Flux fails."""
+        self.invalid_nodes: list[YamlNode] = []  # strings with invalid variable syntax, on which Flux fails
         self.unset_nodes_by_name: dict[str, YamlNode] = {}
         """Variables without a value or a default, and where each is first used."""
         self.unresolved_object_keys: set[ObjectKey] = set()
@@ -98,10 +94,7 @@ class PostBuildVariables:
         return substituted
 
     def _substitute_scalar(self, node: YamlNode, uncertain: _UncertainVariables) -> YamlNode:
-        """Substitute the variables in a scalar.
-
-        Flux reparses the YAML afterwards, so a quoted number becomes a number.
-        """
+        """Substitute the variables in a scalar. Flux reparses the YAML, so a quoted number becomes a number."""
         if not isinstance(node.value, str) or "$" not in node.value:
             return node
 

@@ -1,7 +1,6 @@
 """Predict from git which clusters are in enforce mode when a commit is applied.
 
 A gap is a pool that its cluster's gate does not hold. It contradicts the config if the pool is meant to be held.
-A tree is the repository at one commit, and a `ClusterKey` identifies a Cluster in the repository.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -70,10 +69,7 @@ def _clusters_with_gate(tree: Tree) -> set[ClusterKey]:
 
 
 def read_run_parameters(tree: Tree, cluster_key: ClusterKey) -> Mapping[str, str]:
-    """Return a cluster's run parameters from the WorkflowTemplate in the git tree.
-
-    Empty if the tree does not apply that template.
-    """
+    """Return a cluster's run parameters. Empty if the tree does not apply the WorkflowTemplate."""
     for applier in tree.checked_appliers:
         if applier.destination_cluster_id == cluster_key.destination:
             return find_run_parameters(tree, applier, cluster_key.namespace, cluster_key.cluster_name)

@@ -33,10 +33,35 @@ from workflows.gitops.rules.teardown import find_teardowns
 from workflows.gitops.tree import Tree
 from workflows.yamls.located import YamlNode
 
-_DEFAULT_REPLICAS = 1
-"""Cluster API's default for a pool without an autoscaler."""
-_MAX_COUNT_DIGITS = 9
-"""Every number of this length fits into `replicas`, which is a 32-bit integer."""
+_DEFAULT_REPLICAS = 1  # Cluster API's default for a pool without an autoscaler
+_MAX_COUNT_DIGITS = 9  # every number of this length fits into `replicas`, which is a 32-bit integer
+
+
+class _DeclaredPool(NamedTuple):
+    """A pool as its manifest, or the topology of its Cluster, declares it."""
+
+    kind: str
+    name: str
+    scope: Scope
+    replicas: int | None  # None if the manifest does not determine the number
+
+    def deletion(self, reason: str) -> PoolReduction:
+        """Describe the deletion of the pool itself, with all its machines."""
+        return replace(self.reduction(remaining_count=0, reason=reason), deletes_pool=True)
+
+    def reduction(self, remaining_count: int | None, reason: str) -> PoolReduction:
+        """Describe a reduction to `remaining_count` machines. None means that it is dropped, but not pruned."""
+        return PoolReduction(
+            kind=self.kind,
+            name=self.name,
+            scope=self.scope,
+            machine_count=self.replicas,
+            remaining_count=remaining_count,
+            reason=reason,
+        )
+
+
+_PoolsByKey = dict[tuple[str, str], _DeclaredPool]  # pools by their kind and name
 
 
 def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolReduction]]:
@@ -65,31 +90,6 @@ def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolRe
                 yield cluster_key, replace(reduction, is_from_topology=new.is_kind(CLUSTER))
 
 
-class _DeclaredPool(NamedTuple):
-    """A pool as its manifest, or the topology of its Cluster, declares it."""
-
-    kind: str
-    name: str
-    scope: Scope
-    replicas: int | None
-    """None if the manifest does not determine the number."""
-
-    def deletion(self, reason: str) -> PoolReduction:
-        """Describe the deletion of the pool itself, with all its machines."""
-        return replace(self.reduction(remaining_count=0, reason=reason), deletes_pool=True)
-
-    def reduction(self, remaining_count: int | None, reason: str) -> PoolReduction:
-        """Describe a reduction to `remaining_count` machines. None means that it is dropped, but not pruned."""
-        return PoolReduction(
-            kind=self.kind,
-            name=self.name,
-            scope=self.scope,
-            machine_count=self.replicas,
-            remaining_count=remaining_count,
-            reason=reason,
-        )
-
-
 def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
     """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
@@ -101,10 +101,6 @@ def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool)
     if old.replicas is None or remaining_count is None or remaining_count >= old.replicas:
         return None
     return old.reduction(remaining_count=remaining_count, reason=f"replicas {old.replicas} → {remaining_count}")
-
-
-_PoolsByKey = dict[tuple[str, str], _DeclaredPool]
-"""Pools by their kind and name."""
 
 
 def _dropped_pools(

@@ -1,9 +1,7 @@
 """Find the pools whose machines are replaced between two trees, and the fields that cause it.
 
-A tree is the set of manifests that GitOps applies at one commit. Each object of the later tree is paired with its
-earlier version. If a MachineDeployment has a new Kubernetes version, for example, its pair becomes a `PoolChange`.
-
-`pair.before` and `pair.after` each hold an applier, such as an Argo CD Application, and the manifest that it applies.
+Each object of the later tree is paired with its earlier version. If a MachineDeployment has a new Kubernetes version,
+for example, its pair becomes a `PoolChange`.
 
 The pools of a ClusterClass have no manifests of their own: Cluster API generates them from the Cluster's
 `spec.topology`. They are reconstructed here for both commits.
@@ -110,10 +108,7 @@ def find_renamed_templates(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -
 
 
 def _find_topology_changes(after: TopologyCluster, before: TopologyCluster) -> list[PoolChange]:
-    """Return how a commit changes the pools that a Cluster gets from its ClusterClass.
-
-    Empty if the Cluster has no ClusterClass. Raises Malformed.
-    """
+    """Return how a commit changes the pools that a Cluster gets from its ClusterClass, if any. Raises Malformed."""
     edited_pools = {pool.name: pool for pool, _ in find_rolling_pools(after, before)}
     # For a pool that is in both, the generated manifest wins, because it includes the rollout strategy.
     manifests = edited_pools | _generated_pools(after)

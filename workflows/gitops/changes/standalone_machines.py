@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
+from guards.shared.naming import CONTROL_PLANE_LABEL
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.objects import Object
@@ -15,9 +16,7 @@ from workflows.gitops.tree import Tree
 from workflows.live.insight import Insight, Level
 
 MACHINE_KIND = "Machine"
-CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
-MIN_ETCD_MEMBERS = 3
-"""The smallest etcd cluster that survives the loss of a member."""
+MIN_ETCD_MEMBERS = 3  # the smallest etcd cluster that survives the loss of a member
 
 
 def is_control_plane_machine(item: Object) -> bool:

@@ -1,7 +1,4 @@
-"""Pair each object with its version in an earlier commit, for the rules that judge changes.
-
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
-"""
+"""Pair each object with its version in an earlier commit, for the rules that judge changes."""
 
 from collections import Counter
 from collections.abc import Iterator

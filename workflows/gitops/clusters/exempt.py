@@ -1,9 +1,4 @@
-"""Find the pools that the repository's WorkflowTemplate lists as `exempt`.
-
-An exempt pool may have any rollout strategy and any size.
-
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
-"""
+"""Find the pools that the repository's WorkflowTemplate lists as `exempt`. They may have any strategy and size."""
 
 from collections.abc import Mapping
 from contextlib import suppress

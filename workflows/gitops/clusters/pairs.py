@@ -1,7 +1,4 @@
-"""Determine which Cluster API objects must be applied before others, and to which cluster each belongs.
-
-An object's *applier* is the Argo CD Application, Flux object or plain folder that applies it.
-"""
+"""Determine which Cluster API objects must be applied before others, and to which cluster each belongs."""
 
 from collections.abc import Iterator
 

@@ -34,6 +34,15 @@ def find_talos_configs(item: Object) -> list[YamlNode]:
     return [spec for spec in specs if spec is not None]
 
 
+def find_kubeadm_config(template: Object) -> YamlNode | None:
+    """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
+    if template.is_kind(KUBEADM.bootstrap_template):
+        return template.root.at(*TEMPLATE_SPEC_PATH)
+    if template.is_kind(KUBEADM.template):
+        return template.root.at("spec", "template", *KUBEADM.config_path)
+    return None
+
+
 def find_candidate_servers(
     tree: Tree, applier: Applier, template: ConfigObject, server_class: ConfigObject | None
 ) -> Iterator[tuple[Object, bool]]:
@@ -74,14 +83,16 @@ def _is_allocatable(server: Object) -> bool:
     return server.root.text("spec", "cordoned") != "True" and server.root.text("spec", "accepted") != "False"
 
 
-def find_environments(tree: Tree, applier: Applier) -> list[Object]:
-    return find_objects_of_kind(tree, applier, SIDERO_GROUP, "Environment")
-
-
 def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
     """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
     pinned = _pinned_versions(tree, applier, "BootstrapProvider", "talos")
     return find_provider_releases(_deployed_images(tree, applier)) | {version.removeprefix("v") for version in pinned}
+
+
+def find_provider_release(tree: Tree, applier: Applier) -> str:
+    """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
+    pinned = _pinned_versions(tree, applier, "ControlPlaneProvider", "kubeadm")
+    return release_from_images(_deployed_images(tree, applier), pinned)
 
 
 def _pinned_versions(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[str]:
@@ -109,18 +120,3 @@ def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) ->
 
 def _kind(item: Object) -> str:
     return item.kind
-
-
-def find_kubeadm_config(template: Object) -> YamlNode | None:
-    """Return the KubeadmConfig spec in a bootstrap template, or in the control-plane template of a ClusterClass."""
-    if template.is_kind(KUBEADM.bootstrap_template):
-        return template.root.at(*TEMPLATE_SPEC_PATH)
-    if template.is_kind(KUBEADM.template):
-        return template.root.at("spec", "template", *KUBEADM.config_path)
-    return None
-
-
-def find_provider_release(tree: Tree, applier: Applier) -> str:
-    """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    pinned = _pinned_versions(tree, applier, "ControlPlaneProvider", "kubeadm")
-    return release_from_images(_deployed_images(tree, applier), pinned)

@@ -21,8 +21,7 @@ _WORKER_CLASSES_PATH = ("spec", "workers", "machineDeployments")
 NO_WORKER_CLASS = ""
 """The worker class under which `class_template_refs` lists the templates of the control plane and the cluster."""
 
-_ClassAndRole = tuple[str, str]
-"""Identifies a template in a ClusterClass, such as ("gpu", "bootstrap")."""
+_ClassAndRole = tuple[str, str]  # identifies a template in a ClusterClass, such as ("gpu", "bootstrap")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +36,6 @@ class TemplateReference:
     name: str
 
     def points_to(self, item: Object) -> bool:
-        """Return whether this reference points to the object."""
         return (
             self.matches_kind(item) and item.name == self.name and may_be_same_namespace(self.namespace, item.namespace)
         )

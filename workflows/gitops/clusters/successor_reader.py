@@ -44,10 +44,8 @@ from workflows.yamls.located import YamlNode
 class _Template:
     """What the tree shows of a pool's bootstrap or infrastructure template."""
 
-    kind: str = ""
-    """Empty if the pool refers to no such template."""
-    part: ConfigObject | None = None
-    """None if the template is not in the tree, or its provider is not supported."""
+    kind: str = ""  # empty if the pool refers to no such template
+    part: ConfigObject | None = None  # None if the template is not in the tree, or its provider is not supported
 
 
 @dataclass
@@ -55,15 +53,12 @@ class SuccessorReader:
     """Builds the successors of a tree's pools, and remembers which object each of their parts came from."""
 
     tree: Tree
-    capabilities: Capabilities
-    """The tools that the rules may use, such as talosctl."""
+    capabilities: Capabilities  # the tools that the rules may use, such as talosctl
     _manifest_by_part_id: dict[int, tuple[ConfigObject, Object]] = field(default_factory=dict)
     """Each part with its manifest, by the part's `id()`. Keeping the part alive keeps that id from being reused."""
-    _used_manifest_ids: set[int] = field(default_factory=set)
-    """The `id()` of each manifest from which a part was taken."""
+    _used_manifest_ids: set[int] = field(default_factory=set)  # the `id()` of each manifest from which a part was taken
 
     def source_manifest_of(self, part: ConfigObject) -> Object:
-        """Return the manifest from which this reader took the part."""
         _, manifest = self._manifest_by_part_id[id(part)]
         return manifest
 
@@ -249,7 +244,7 @@ class SuccessorReader:
     def _read_environments(self, applier: Applier) -> dict[str, ConfigObject]:
         """Return the Sidero Environments that a Server can boot, by name."""
         environments = {}
-        for manifest in provider_inputs.find_environments(self.tree, applier):
+        for manifest in provider_inputs.find_objects_of_kind(self.tree, applier, SIDERO_GROUP, "Environment"):
             environments[manifest.name] = self._make_part(manifest, _node_at(manifest, "spec"))
         return environments
 

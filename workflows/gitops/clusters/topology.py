@@ -133,8 +133,7 @@ def _worker_strategy(cluster: Object, cluster_class: Object | None, pool: YamlNo
 
 
 def _declared_strategy(pool: YamlNode, api_version: str) -> YamlNode | None:
-    path_in_spec = _within_spec(deployment_strategy_path(api_version))
-    return pool.at(*path_in_spec)
+    return pool.at(*_within_spec(deployment_strategy_path(api_version)))
 
 
 def make_machine_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:

@@ -5,8 +5,6 @@ template references and a few other fields, `rollout.after`, the end of a pause,
 control plane also embeds its kubeadm or Talos configuration, which is compared last.
 
 Each edited field that matters becomes an `EditConsequence`, which says whether existing machines are replaced.
-
-The fields of the two manifests are paired by position, because a path may differ between API versions.
 """
 
 from collections.abc import Iterator
@@ -174,7 +172,10 @@ class _Field(NamedTuple):
 
 
 def _find_field_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
-    """Yield a consequence for each compared field that differs between two manifests of a pool."""
+    """Yield a consequence for each compared field that differs.
+
+    The fields of the two manifests are paired by position, because a path may differ between API versions.
+    """
     for new_field, old_field in zip(_compared_fields(new), _compared_fields(old), strict=True):
         if new_field.text != old_field.text:
             text = f"{short_field_name(new_field.path)} {old_field.text or 'absent'} → {new_field.text or 'absent'}"

@@ -5,10 +5,6 @@ types drop most empty values, and the control plane ignores some fields. The fun
 plain data.
 
 Sources: PrepareKubeadmConfigsForDiff and ComputeDesiredKubeadmConfig in Cluster API 1.14.
-
-`from_v1beta1` converts the older version as the conversion webhook does.
-Maps of arguments become sorted lists, durations become seconds, and obsolete fields are dropped. Two timeouts move:
-for example, `discovery.timeout: 5m` becomes `timeouts.tlsBootstrapSeconds: 300`.
 """
 
 from itertools import product
@@ -149,7 +145,10 @@ def convert_init_to_join(config: Any, desired: Any) -> Any:
 
 
 def from_v1beta1(config: Any, stored: Any) -> Any:
-    """Convert a v1beta1 configuration to v1beta2.
+    """Convert a v1beta1 configuration to v1beta2, as the conversion webhook does.
+
+    Maps of arguments become sorted lists, durations become seconds, and obsolete fields are dropped. Two timeouts move:
+    for example, `discovery.timeout: 5m` becomes `timeouts.tlsBootstrapSeconds: 300`.
 
     `stored` is the configuration that it replaces. v1beta1 has no `timeouts`, so the conversion keeps the stored ones.
     """

@@ -31,8 +31,7 @@ _DEFAULT_CA_DAYS = 3650
 _CONFIG_PATH = ("spec", "kubeadmConfigSpec")
 _IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
-_NEWEST_COREDNS = [1, 14, 7]
-"""The newest CoreDNS to which the provider can migrate a Corefile."""
+_NEWEST_COREDNS = [1, 14, 7]  # the newest CoreDNS to which the provider can migrate a Corefile
 
 
 def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:

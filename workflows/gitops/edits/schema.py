@@ -31,10 +31,8 @@ _SCHEMA_TYPES: dict[str, tuple[type, str]] = {
 }
 """For each schema type, its Python type and how messages describe it."""
 
-_TYPO_SIMILARITY = 0.9
-"""The similarity from which an unknown name counts as a typo of a known one."""
-_MAX_COMPARED_CHARS = 64
-"""How much of an unknown name, which may have any length, is compared in the search for a typo."""
+_TYPO_SIMILARITY = 0.9  # the similarity from which an unknown name counts as a typo of a known one
+_MAX_COMPARED_CHARS = 64  # how much of an unknown name, which may have any length, is compared in the search for a typo
 _SIZE_KEYWORD_SUFFIXES: dict[type, str] = {dict: "Properties", list: "Items", str: "Length"}
 """The ending of the schema keywords that limit a value's size, as in `minItems`, by the value's type."""
 

@@ -1,7 +1,4 @@
-"""The predicted reasons for which the API server rejects a manifest.
-
-Both the schema checks and the webhook checks report their results in this form.
-"""
+"""The form in which the schema checks and the webhook checks say why the API server rejects a manifest."""
 
 from dataclasses import dataclass
 
@@ -13,10 +10,8 @@ class AdmissionViolation:
     """A reason for the API server to reject an object."""
 
     field_path: FieldPath
-    message: str
-    """Completes a sentence that begins with the field's path."""
-    is_certain: bool = True
-    """False if it depends on the release or the feature gates of the installed provider."""
+    message: str  # completes a sentence that begins with the field's path
+    is_certain: bool = True  # False if it depends on the release or the feature gates of the installed provider
     rule: str = "malformed"
 
     def __str__(self) -> str:

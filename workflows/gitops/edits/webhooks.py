@@ -178,8 +178,7 @@ def _check_dropped_labels(deployment: Object, old: Object) -> Iterator[Admission
 class _StringFormat(NamedTuple):
     """A format that the API server requires of some string fields, although their schema does not state it."""
 
-    path_pattern: str
-    """Selects the fields by their dotted path."""
+    path_pattern: str  # selects the fields by their dotted path
     value_pattern: str
     problem: str
 

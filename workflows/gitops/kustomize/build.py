@@ -28,24 +28,19 @@ class Build:
     """The objects whose explicit namespace a kustomization has overridden."""
     findings: list[VerifyFinding] = field(default_factory=list)
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
-    kustomize_folders: set[str] = field(default_factory=set)
-    """The folders of all kustomizations in this build."""
-    file_paths: set[str] = field(default_factory=set)
-    """All files that the build reads."""
+    kustomize_folders: set[str] = field(default_factory=set)  # the folders of all kustomizations in this build
+    file_paths: set[str] = field(default_factory=set)  # all files that the build reads
     is_partial: bool = False
     """Whether the build may lack objects, because some come from sources that `verify` does not read."""
-    has_remote_source: bool = False
-    """Whether one of those sources is a URL or another repository."""
+    has_remote_source: bool = False  # whether one of those sources is a URL or another repository
     is_from_kustomize_binary: bool = False
     """Whether the objects come from the real kustomize, which follows every feature."""
-    is_chart: bool = False
-    """Whether the folder is a Helm chart, which may read any of its files."""
+    is_chart: bool = False  # whether the folder is a Helm chart, which may read any of its files
     external_input_description: str = ""
     """What can make the chart render differently when it is deployed, such as "the cluster". Empty if nothing can."""
     is_rendered_by_plugin: bool = False
     """Whether an Argo CD plugin makes the objects, in which case `objects` are only what the folder contains."""
-    values_files: set[str] = field(default_factory=set)
-    """The values files that a chart is given."""
+    values_files: set[str] = field(default_factory=set)  # the values files that a chart is given
     unsubstituted_objects: list[Object] = field(default_factory=list)
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
     unresolved_object_keys: set[ObjectKey] = field(default_factory=set)

@@ -3,8 +3,8 @@
 Only custom resources are modelled, since `verify` checks nothing else. An unsupported feature produces a finding and is
 never ignored.
 
-The private methods all modify the `build` that they are given: they add or transform its objects, note the files that
-they read, and record errors in it instead of raising them. One pass can therefore report several errors.
+The private methods and functions modify the `build` that they are given: they add or transform its objects, note the
+files that they read, and record errors in it instead of raising them. One pass can therefore report several errors.
 
 A kustomization can be extended in three ways:
 
@@ -96,10 +96,7 @@ class KustomizeBuilder:
         return build
 
     def apply_transformers(self, build: Build, kustomization: YamlNode) -> Build:
-        """Apply the kustomization's transformers to existing objects, such as a rendered Helm chart.
-
-        Return the result as a new Build.
-        """
+        """Return a new Build with the transformers applied to existing objects, such as a rendered Helm chart."""
         transformed = replace(build, objects=list(build.objects), findings=list(build.findings))
         _transform_build(self._reader, build.folder, kustomization, transformed)
         return transformed

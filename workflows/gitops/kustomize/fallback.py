@@ -24,17 +24,18 @@ from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
-_UNSUPPORTED_FEATURE_RULE = "unread"
 
 OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"
 """The environment variable that, if `off`, leaves every build to `KustomizeBuilder`."""
-PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}
-"""The subcommand of each program, in order of preference."""
+PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}  # the subcommand of each program, in order of preference
 _INVALID_KUBECONFIG = "["
 """Some kubectl wrappers ask the API server for its version, by default on localhost. An invalid file stops that."""
 BUILD_TIMEOUT_SECONDS = 60
 MAX_OUTPUT_BYTES = 64 * 2**20
-"""The maximum size of one build's output, in bytes."""
+
+
+class BuildFailed(Exception):
+    """Raised if the program produces no output that can be verified. The message gives the reason."""
 
 
 def rebuild_with_kustomize(
@@ -68,10 +69,11 @@ def rebuild_with_kustomize(
 
 
 def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
-    findings = [
-        _with_hint(finding, hint) if finding.rule == _UNSUPPORTED_FEATURE_RULE else finding
-        for finding in build.findings
-    ]
+    findings = []
+    for finding in build.findings:
+        if finding.rule == "unread":
+            finding = _with_hint(finding, hint)
+        findings.append(finding)
     return replace(build, findings=findings)
 
 
@@ -123,10 +125,6 @@ def _copy_locations(node: YamlNode, counterpart: YamlNode | None, error_place: S
         items = [_copy_locations(child, counterpart.at(index), error_place) for index, child in enumerate(node.value)]
         return YamlNode(items, counterpart.place)
     return counterpart if node.value == counterpart.value else YamlNode(node.value, error_place)
-
-
-class BuildFailed(Exception):
-    """Raised if the program produces no output that can be verified. The message gives the reason."""
 
 
 def find_build_command(top: str) -> Sequence[str] | None:

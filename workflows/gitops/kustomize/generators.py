@@ -14,19 +14,13 @@ from workflows.gitops.objects import Object
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
-KSOPS_KIND = ("ksops", "viaduct.ai")
-"""The kind and API group of a generator of ksops, the plugin that decrypts Secrets."""
+KSOPS_KIND = ("ksops", "viaduct.ai")  # the kind and API group of a generator of ksops, the plugin that decrypts Secrets
 FUNCTION_ANNOTATION = "config.kubernetes.io/function"
 GENERATED_KINDS = {"configMapGenerator": "ConfigMap", "secretGenerator": "Secret"}
 _ENV_LINE = re.compile(r"^[ \t]*([\w.-]+)=([^\r\n]*)", re.MULTILINE)
 MAX_OBJECTS = 50_000
-"""The maximum number of objects in one kustomize build.
-
-The count can grow exponentially: it doubles with each nested overlay that includes its base twice, under two name
-prefixes.
-"""
-HASH_SUFFIX = "-<hash>"
-"""A placeholder for the content hash that kustomize appends to a generated object's name."""
+"""The limit for one build. The count doubles with each nested overlay that includes its base under two prefixes."""
+HASH_SUFFIX = "-<hash>"  # a placeholder for the content hash that kustomize appends to a generated object's name
 
 
 class SourceFile(NamedTuple):

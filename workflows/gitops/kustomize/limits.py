@@ -14,8 +14,7 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.yamls.located import YamlNode
 
-UNSUPPORTED_KEYS = ("vars", "transformers")
-"""Unsupported kustomization keys that may change any field of any object."""
+UNSUPPORTED_KEYS = ("vars", "transformers")  # Unsupported kustomization keys that may change any field of any object
 HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")
 """The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
 
@@ -35,10 +34,7 @@ For example, a `namePrefix` section makes `namePrefix` change more fields. The s
 references are omitted, because they cannot change a machine's fields.
 """
 RENAMING_KEYS = ("namePrefix", "nameSuffix")
-"""The kustomization keys that rename objects.
-
-If kustomize's `nameReference` is configured, references to those objects are renamed too.
-"""
+"""The keys that rename objects. If kustomize's `nameReference` is configured, references are renamed too."""
 
 
 def report_unsupported_features(sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build) -> None:

@@ -23,10 +23,7 @@ from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
 MAX_COPIED_VALUES = 100_000
-"""The maximum number of values that one JSON patch operation may copy.
-
-Without a limit, repeatedly copying a value into itself would double its size each time.
-"""
+"""The limit for one JSON patch operation. Repeatedly copying a value into itself doubles its size each time."""
 
 
 def apply_patch(

@@ -26,7 +26,6 @@ from workflows.gitops.repository.files import UnreadableFile
 from workflows.yamls.located import YamlNode
 
 MAX_COPY_CHARS = 64 * 2**20
-"""The maximum size of one copy, in characters."""
 OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
 """The kustomization keys that are not copied. They run programs, or do not affect an object's spec."""
 BUILTIN_TRANSFORMERS = frozenset(
@@ -64,14 +63,11 @@ class KustomizationCopy:
     def __init__(self, sources: DocumentCache, *, restricted: bool) -> None:
         self.document_cache = sources
         self.has_load_restrictions = restricted
-        self.text_by_path: dict[str, str] = {}
-        """The content of the copy, by relative path."""
-        self.source_paths: set[str] = set()
-        """The files of the tree that were copied."""
+        self.text_by_path: dict[str, str] = {}  # the content of the copy, by relative path
+        self.source_paths: set[str] = set()  # the files of the tree that were copied
         self._copy_folders: dict[str, str] = {}
         """The generated name (k0, k1, ...) of each copied folder, by its path in the tree."""
-        self._including_folders: list[str] = []
-        """The folders whose kustomizations are being copied, outermost first."""
+        self._including_folders: list[str] = []  # the folders whose kustomizations are being copied, outermost first
         self._size = 0
 
     def add_kustomization(self, folder: str, content: YamlNode | None = None) -> str:

@@ -36,10 +36,7 @@ _SET_TERM = re.compile(rf"{_KEY}(?P<operator>in|notin)\s*\((?P<values>[^()]*)\)\
 _BACKTRACKING_SYNTAX = re.compile(r"\)[*+?{]|\\[1-9]")
 """Matches a repeated group or a backreference, on which Python's regex engine could hang."""
 _REPETITION = re.compile(r"[*+{]")
-"""Matches the repetition operators in a patch target's regular expression.
-
-A pattern with too many is rejected, because Python's regex engine could hang on it, unlike Go's.
-"""
+"""Matches repetition operators. Unlike Go's regex engine, Python's could hang on a pattern with too many."""
 
 
 def effective_namespace(item: Object, namespace: str) -> str:

@@ -1,6 +1,6 @@
 """kustomize's transformers as pure functions on objects: set the namespace, rename, label, annotate and scale.
 
-The module `transform_stage` calls them in that order for each kustomization. Patches are in `patches`.
+`builder` calls them in that order for each kustomization. Patches are in `patches`.
 
 An `Object` holds its YAML in `root`, a tree of `YamlNode`s. Each node has a `place`, the file and line that it came
 from. The functions carry the places along, so that a finding can point to the line that set a value.
@@ -120,7 +120,7 @@ def _with_metadata(resource: Object, key: str, value: YamlNode) -> YamlNode:
 
 
 def all_identities(resource: Object) -> set[Identity]:
-    """Return the object's current and earlier kustomize identities: (group, version, kind, namespace, name)."""
+    """Return the object's current and earlier identities."""
     names = [*resource.former_names, (resource.namespace, resource.name)]
     return {_identity(resource, namespace, name) for namespace, name in names}
 

@@ -93,8 +93,7 @@ def _tree_candidates(tracer: ChangeTracer, rollouts: ChangesByCluster) -> Iterat
     for finding in spelling.check_spelling(after):
         yield CandidateFinding(finding, is_relevant=finding.subject in changed_objects)
 
-    # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one
-    # affected.
+    # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one affected.
     for finding in config_file.check_cluster_names(after):
         yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 

@@ -2,9 +2,6 @@
 
 A plan says whether this particular rollout can go ahead, so a finding of `verify` may get a lower level here. For
 example, sync waves in the wrong order are only a warning if a gate holds the machines anyway.
-
-Cluster API creates no worker while the control plane is being upgraded, but it still deletes the old one. Without
-the gate, a commit that changes both therefore leaves each worker pool one machine short for the whole upgrade.
 """
 
 from collections.abc import Iterable, Iterator
@@ -171,7 +168,11 @@ def version_upgrade_notices(changes: list[PoolChange], *, gated: bool) -> Iterat
 
 
 def delayed_worker_notices(waiting_pools: Iterable[Pool], *, gated: bool) -> Iterator[Insight]:
-    """Warn that a worker deleted during a control-plane upgrade is not replaced until that upgrade has finished."""
+    """Warn about the workers that a control-plane upgrade delays.
+
+    Cluster API creates no worker while the control plane is being upgraded, but it still deletes the old one. Without
+    the gate, a commit that changes both therefore leaves each worker pool one machine short for the whole upgrade.
+    """
     if gated:
         return  # the gate holds the workers until the control plane is done
     for pool in waiting_pools:

@@ -48,13 +48,11 @@ RULE = "protect"
 class _Settings:
     """The protection that a RolloutPermit's labels and annotations configure."""
 
-    budget: int
-    """How many machines a scale-down may remove if it is not held."""
+    budget: int  # how many machines a scale-down may remove if it is not held
     strict_limit: int | None
     """How many machines a held scale-down may remove. None without `protect: strict`."""
     held_pools: ScaleDownGatedPools
-    exempt: list[str]
-    """The `pool_key` of each pool that is not protected."""
+    exempt: list[str]  # the `pool_key` of each pool that is not protected
 
     @property
     def is_strict(self) -> bool:
@@ -165,7 +163,6 @@ def _matches_pool(reduction: PoolReduction, pool: Pool) -> bool:
 
 
 def _strip_random_suffix(name: str) -> str:
-    """Return a generated name without its random suffix."""
     return name.rpartition("-")[0]
 
 

@@ -49,8 +49,7 @@ _ADD_ON_GROUPS = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
 _CLUSTER_API_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
 """Matches a line such as `apiVersion: cluster.x-k8s.io/v1beta2`, for any Cluster API group but the add-ons."""
-_HOST_GROUPS = (SIDERO_GROUP, "metal3.io", "tinkerbell.org")
-"""The API groups of the hosts on which machines run."""
+_HOST_GROUPS = (SIDERO_GROUP, "metal3.io", "tinkerbell.org")  # the API groups of the hosts on which machines run
 
 
 @dataclass(frozen=True)
@@ -60,10 +59,8 @@ class _RangeImpact:
     appliers: list[Applier]
     names_with_machine_changes: set[str]
     """The display names of the appliers whose pools roll out, or whose machine manifests are edited."""
-    names_with_file_changes: set[str]
-    """The display names of the appliers in which the range changes anything."""
-    shows_supplier_errors: bool
-    """True if a pool rolls out, or if nothing applies a changed machine manifest."""
+    names_with_file_changes: set[str]  # the display names of the appliers in which the range changes anything
+    shows_supplier_errors: bool  # True if a pool rolls out, or if nothing applies a changed machine manifest
 
 
 def classify_build_problems(
@@ -98,13 +95,13 @@ def _find_impact(
     changes = [change for change in tracer.differences if classify_resource(change.latest_object) is Role.MACHINE]
     changed_paths = [change.latest_object.file_path for change in changes if change.after]
     unlisted_files = [path for path in changed_paths if path not in after.used_files]
-    relevance = _find_relevant_appliers(after, before, unlisted_files)
+    direct_labels, all_labels = _find_relevant_appliers(after, before, unlisted_files)
 
     rolling_names = {applier.display_name for applier in rolling_appliers}
     edited_names = {change.applier.display_name for change in changes}
     return _RangeImpact(
-        appliers=[applier for applier in after.checked_appliers if applier.display_name in relevance.all_labels],
-        names_with_machine_changes=(rolling_names | edited_names) & relevance.direct_labels,
+        appliers=[applier for applier in after.checked_appliers if applier.display_name in all_labels],
+        names_with_machine_changes=(rolling_names | edited_names) & direct_labels,
         names_with_file_changes=tracer.changed_applier_labels,
         shows_supplier_errors=bool(rolling_appliers or unlisted_files),
     )
@@ -167,18 +164,8 @@ def _has_relevant_objects(tree: Tree, path: str) -> bool:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class RelevantAppliers:
-    """The labels of the appliers that can affect a Cluster API object, before or after the commits."""
-
-    direct_labels: set[str]
-    """The appliers that apply a Cluster API object or a part of the gate."""
-    all_labels: set[str]
-    """Those appliers, the appliers of hosts and of machines' Secrets, and the suppliers of all of them."""
-
-
-def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> RelevantAppliers:
-    """Find the appliers that can affect machines.
+def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> tuple[set[str], set[str]]:
+    """Return the labels of the direct appliers, and those of all relevant ones.
 
     `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
     """
@@ -192,8 +179,7 @@ def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collectio
                 indirect.add(applier.display_name)
 
     labels = direct | indirect
-    all_labels = _with_suppliers(after, labels) | _with_suppliers(before, labels)
-    return RelevantAppliers(direct_labels=direct, all_labels=all_labels)
+    return direct, _with_suppliers(after, labels) | _with_suppliers(before, labels)
 
 
 def _secret_and_unlisted_appliers(after: Tree, unlisted_files: Collection[str]) -> set[str]:

@@ -64,9 +64,8 @@ def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChan
                 is_rolling_pool = object_name_of(finding) in rolling_pools
                 is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and not is_rolling_pool
                 is_idle = finding.subject in idle_objects and rule is not sync_order.check_sync_deadlock
-                is_unused_wave = (
-                    rule is sync_order.check_apply_order and not has_runs
-                )  # sync waves matter only to a run
+                # Sync waves matter only to a run.
+                is_unused_wave = rule is sync_order.check_apply_order and not has_runs
                 is_irrelevant = is_unused_strategy or is_idle or is_unused_wave
                 yield CandidateFinding(finding, is_relevant=not is_irrelevant)
 

@@ -15,12 +15,10 @@ from workflows.gitops.repository.git import SUBMODULE_MODE, SYMLINK_MODE, Commit
 from workflows.terminal import shell
 
 MAX_SYMLINK_DEPTH = 8
-"""The maximum length of a symlink chain."""
 
 
 class _CommittedFile(NamedTuple):
-    repository: Repository
-    """The repository or submodule that stores the file."""
+    repository: Repository  # the repository or submodule that stores the file
     entry: TreeEntry
 
 
@@ -35,10 +33,8 @@ class Commit:
         self.repository = repository
         self._files: dict[str, _CommittedFile] = {}
         self._file_and_folder_names: set[str] = set()
-        self._links_and_submodules: set[str] = set()
-        """Symlinks and submodules, below which any path may exist."""
-        self._absent_submodules: dict[str, TreeEntry] = {}
-        """The submodules that are not checked out."""
+        self._links_and_submodules: set[str] = set()  # symlinks and submodules, below which any path may exist
+        self._absent_submodules: dict[str, TreeEntry] = {}  # the submodules that are not checked out
         self.changed_file_names: set[str] = set()
         """The tracked files that differ between this commit and the working tree."""
 
@@ -108,7 +104,6 @@ class Commit:
         return set(map(self.repository.relative_path, paths))
 
     def list_file_names(self) -> list[str]:
-        """Return the name of every file."""
         return list(self._files)
 
     def list_symlinks(self) -> dict[str, str]:
@@ -116,14 +111,12 @@ class Commit:
         return {name: self._resolve_links(name) for name in self._links_and_submodules if name in self._files}
 
     def is_same_in_worktree(self, path: str) -> bool:
-        """Return whether the file is identical in the working tree and in this commit."""
         name = self.repository.relative_path(path)
         target = self._resolve_links(name)
         has_changed = name in self.changed_file_names or target in self.changed_file_names
         return target in self._files and not has_changed
 
     def is_same_in_commit(self, other: "Commit", path: str) -> bool:
-        """Return whether the file is identical in both commits."""
         entry = self._resolve_entry(path)
         return entry is not None and entry == other._resolve_entry(path)
 

@@ -25,8 +25,7 @@ CONFIG_FILE = "rollout.yaml"
 class ClusterEntry:
     """One item of the `clusters` list in a rollout.yaml."""
 
-    config_document: YamlNode
-    """The whole document, whose top-level keys are the defaults for every cluster."""
+    config_document: YamlNode  # the whole document, whose top-level keys are the defaults for every cluster
     node: YamlNode
 
     @property

@@ -15,14 +15,11 @@ from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 
 MANIFEST_KEYS = ("apiVersion", "kind", "metadata")
-"""Keys that every manifest contains."""
 TEMPLATE_PLACEHOLDER = re.compile(r"\{\{|\{%|\$\{|@\w+@")
 """Matches a template placeholder of Jinja, Go, clusterctl or make, which is replaced before the file is applied."""
 
 
 class ParseFailure(NamedTuple):
-    """The location and reason of a read or parse error."""
-
     place: SourceLocation
     message: str
     severity: Severity = Severity.ERROR
@@ -43,8 +40,7 @@ class DocumentCache:
         again, but taken from `known`, the cache of the other commit.
         """
         self.file_reader = files
-        self.findings_by_path: dict[str, list[VerifyFinding]] = {}
-        """Read and parse errors, by file."""
+        self.findings_by_path: dict[str, list[VerifyFinding]] = {}  # read and parse errors, by file
         self._other_cache = known
         self._is_same_in_other_cache = is_same
         self._value_quota = ValueQuota()  # limits the number of YAML values in all files together

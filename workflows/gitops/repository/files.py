@@ -17,14 +17,10 @@ from typing import Protocol
 from workflows.yamls.reading import YamlLimitExceeded
 
 YAML_SUFFIXES = (".yaml", ".yml")
-JSON_SUFFIX = ".json"
-"""The JSON suffix. Argo CD and kustomize read such files, but most of them are not manifests."""
-JSONNET_SUFFIX = ".jsonnet"
-"""The Jsonnet suffix. Argo CD evaluates such files; verify only reports that it does not read them."""
-MAX_FILE_BYTES = 16 * 2**20
-"""The maximum file size in bytes. The largest bundles of CustomResourceDefinitions have about 4 MiB."""
-MAX_FILES = 50_000
-"""The maximum number of YAML and JSON files in one tree."""
+JSON_SUFFIX = ".json"  # Argo CD and kustomize read such files, but most of them are not manifests
+JSONNET_SUFFIX = ".jsonnet"  # Argo CD evaluates such files; verify only reports that it does not read them
+MAX_FILE_BYTES = 16 * 2**20  # the largest bundles of CustomResourceDefinitions have about 4 MiB
+MAX_FILES = 50_000  # YAML and JSON files in one tree
 MAX_FOLDER_DEPTH = 100
 
 
@@ -214,7 +210,7 @@ class FilteredFiles:
         """Yield the paths that are neither excluded nor ignored by git. Raises YamlLimitExceeded."""
         count = 0
         for path in filter(self._is_trackable, paths):
-            if self._is_excluded(path):
+            if matches_any_pattern(path, self._folder, self._patterns):
                 self.excluded_paths.add(path)
                 continue
             count += 1
@@ -226,9 +222,6 @@ class FilteredFiles:
 
     def materialize(self, folder: str, scratch: str) -> str:
         return self._files.materialize(folder, scratch)
-
-    def _is_excluded(self, path: str) -> bool:
-        return matches_any_pattern(path, self._folder, self._patterns)
 
 
 def matches_any_pattern(path: str, folder: str, patterns: tuple[str, ...]) -> bool:

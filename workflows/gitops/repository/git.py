@@ -23,21 +23,14 @@ from workflows.terminal import shell
 
 SYMLINK_MODE = "120000"
 SUBMODULE_MODE = "160000"
-"""The git file modes of a symlink and of a submodule."""
 GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
-"""Environment variables that git sets when it runs a hook, such as pre-commit.
-
-`verify` removes them before it calls git. If git ran with them in a different folder, they would be invalid or point to
-the wrong repository.
-"""
+"""The variables that git sets for a hook. They are removed, since in another folder they name the wrong repository."""
 OFFLINE_ENVIRONMENT = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
 """Keeps git from fetching and from taking optional locks, and keeps its messages in English for parsing."""
-ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")
-"""The first bytes of files encrypted by git-crypt and transcrypt."""
+ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")  # the first bytes of files encrypted by git-crypt and transcrypt
 SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
 """Options that stop git from running the programs that a checkout configures."""
-_NO_FILTER = {"clean": "", "process": "", "required": "false"}
-"""The settings that turn one filter driver off."""
+_NO_FILTER = {"clean": "", "process": "", "required": "false"}  # the settings that turn one filter driver off
 _CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
 """Matches the command that git suggests on dubious ownership, which is common in CI containers."""
 
@@ -52,8 +45,6 @@ class CommitUnavailable(Exception):
 
 @dataclass(frozen=True, slots=True)
 class TreeEntry:
-    """The git file mode and object id of one file in a commit."""
-
     mode: str
     object_id: str
 
@@ -119,7 +110,6 @@ class Repository:
         return base or commit  # unrelated histories have no merge base
 
     def read_tree(self, commit: str) -> dict[str, TreeEntry]:
-        """Return the commit's files by name."""
         entries = {}
         for line in git_output(self.root_path, "ls-tree", "-r", "-z", commit).split("\0"):
             if line:
@@ -146,10 +136,7 @@ class Repository:
         return settings
 
     def stores_plaintext(self, path: str) -> bool:
-        """Return whether git would store the file in plaintext.
-
-        It would unless the file is ignored, or encrypted by git-crypt or transcrypt.
-        """
+        """Return whether git would store the file in plaintext: not ignored, and not encrypted by a filter."""
         blob_id = self._staged_blob_ids.get(self.relative_path(path))
         if not self.is_trackable(path):
             return False
@@ -193,7 +180,6 @@ class Repository:
         return {name for name in output.split("\0") if name}
 
     def remote_urls(self) -> set[str]:
-        """Return the URLs of the repository's remotes."""
         rows = [line.split() for line in git_output(self.root_path, "remote", "-v").splitlines()]
         return {row[1] for row in rows if len(row) > 1}  # a row is "NAME URL (fetch)"
 

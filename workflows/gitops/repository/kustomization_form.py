@@ -86,8 +86,7 @@ API_VERSIONS = {"Kustomization": "kustomize.config.k8s.io/v1beta1", "Component":
 
 _MAX_QUOTED_LENGTH = 60
 
-SchemaViolation = tuple[SourceLocation, str]
-"""The location of a mistake, and the message about it."""
+SchemaViolation = tuple[SourceLocation, str]  # the location of a mistake, and the message about it
 
 
 def normalize_keys(content: YamlNode) -> YamlNode:

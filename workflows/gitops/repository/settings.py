@@ -18,8 +18,7 @@ class BadSettings(Exception):
 
 
 class VerifySettings(NamedTuple):
-    exclude: tuple[str, ...] = ()
-    """The paths that are skipped."""
+    exclude: tuple[str, ...] = ()  # the paths that are skipped
     unrelated: tuple[str, ...] = ()
     """The paths that never concern machines, so that `plan --git` accepts a change there that it cannot evaluate."""
 

@@ -18,7 +18,7 @@ from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.gitops.tree import AppliedObject, Tree, folders_above, is_component
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation, YamlNode
+from workflows.yamls.located import SourceLocation
 
 UNSUPPORTED_APPLIER_KINDS = frozenset(
     {
@@ -28,10 +28,7 @@ UNSUPPORTED_APPLIER_KINDS = frozenset(
         ("fluxcd.controlplane.io", "ResourceSet"),
     }
 )
-"""The (group, kind) of the k3s, Fleet and Flux operator resources that deploy manifests.
-
-`verify` does not read the manifests that they deploy.
-"""
+"""The (group, kind) of the k3s, Fleet and Flux operator resources that deploy manifests which are not read."""
 TOOL_NAME = "capi-rollout"
 """The text that occurs in the name of every Kubernetes object that this tool installs, in particular its Roles."""
 
@@ -47,16 +44,13 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
 
     overrides_by_place = group_pairs((override.namespace_node.place, override) for override in relevant_overrides)
     for overrides in overrides_by_place.values():
-        unique_names = list(dict.fromkeys(str(override.manifest) for override in overrides))
-        yield _namespace_finding(overrides[0].namespace_node, unique_names)
-
-
-def _namespace_finding(namespace: YamlNode, names: list[str]) -> VerifyFinding:
-    text = (
-        f"`{namespace.value}` is forced on {join_truncated(names)}, must not be: "
-        "permissions and references would point to another namespace; write metadata.namespace into each object instead"
-    )
-    return make_error("namespace", namespace.place.path, namespace.place, text)
+        namespace = overrides[0].namespace_node
+        names = dict.fromkeys(str(override.manifest) for override in overrides)
+        text = (
+            f"`{namespace.value}` is forced on {join_truncated(list(names))}, must not be: permissions and references "
+            "would point to another namespace; write metadata.namespace into each object instead"
+        )
+        yield make_error("namespace", namespace.place.path, namespace.place, text)
 
 
 def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
@@ -128,10 +122,7 @@ class _Clash(NamedTuple):
 
 
 def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
-    """Yield an error for objects that are applied twice.
-
-    Two Applications or Kustomizations would overwrite each other forever.
-    """
+    """Yield an error for objects that are applied twice, because two appliers would overwrite each other forever."""
     clashes_by_pair: dict[tuple[str, str], list[_Clash]] = {}
     for (first_applier, first_copy), (applier, item) in _find_repeats(tree):
         if first_applier is not applier:
@@ -161,13 +152,10 @@ def _find_repeats(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
 
 
 def _destination(applier: Applier) -> str:
-    """Return a key for the cluster to which an Application, Kustomization or folder is applied.
-
-    Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
-    """
-    # `guessed_app_id` sets apart an Application that was guessed from a partly resolved ApplicationSet. Otherwise it is
-    # empty.
-    return applier.display_name if applier.manifest is None else applier.destination_cluster_id + applier.guessed_app_id
+    """Return a key for the applier's cluster. A folder that nothing refers to may be meant for a cluster of its own."""
+    if applier.manifest is None:
+        return applier.display_name
+    return applier.destination_cluster_id + applier.guessed_app_id
 
 
 def _clash_finding(clashes: list[_Clash]) -> VerifyFinding:

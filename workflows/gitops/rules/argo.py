@@ -15,8 +15,7 @@ from workflows.yamls.located import YamlNode
 EXPORT_COMMAND = "capi-rollout export"
 MUTEXES_PATH = ("spec", "synchronization", "mutexes")
 LEGACY_MUTEX_PATH = ("spec", "synchronization", "mutex")
-LEGACY_WORKER_EVENT = "md-upsert"
-"""The name that older EventSources give to the event of a MachineDeployment change."""
+LEGACY_WORKER_EVENT = "md-upsert"  # the name that older EventSources give to the event of a MachineDeployment change
 _WORKER_TRIGGER_REASON = "only the control plane triggers runs; submit a run for a MachineDeployment change"
 CLUSTER_PARAMETERS = ("workflow.parameters.clusterNamespace", "workflow.parameters.clusterName}")
 """The texts that a mutex name must contain. The brace keeps `clusterName` from matching `clusterNamespace`."""

@@ -2,14 +2,12 @@
 
 Loading reads its patch files, but does not import its hooks.
 
-A safeguard, such as `protect`, is reported if it is off only because its key is missing.
-A key that is explicitly `false` is the user's choice, and is not reported.
+A safeguard, such as `protect`, is reported if it is off only because its key is missing. An explicit `false` is the
+user's choice.
 
-A misspelt cluster name or namespace leaves the real cluster without a gate.
-An entry is an item of `clusters` in `rollout.yaml`. An entry without a Cluster is normal, and so is a Cluster without
-an entry. Only both together suggest a typo. A deployed cluster without an entry is *uncovered*.
-A cluster may also be defined in a source that was not read, such as a remote Helm chart.
-The inputs of such a source have no known schema, so they are searched as text for the cluster's name.
+A misspelt cluster name or namespace leaves the real cluster without a gate. An *entry*, an item of `clusters`, without
+a Cluster is normal, and so is a deployed Cluster without an entry, which is *uncovered*. Only both together suggest a
+typo.
 """
 
 import errno
@@ -47,8 +45,7 @@ from workflows.yamls.located import SourceLocation, YamlNode
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
 
-_ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")
-"""The keys without which enforce mode can lose data."""
+_ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")  # the keys without which enforce mode can lose data
 _PRECONDITIONS = (
     "references",
     "hosts",
@@ -121,12 +118,9 @@ def _is_config(tree: Tree, path: str) -> bool:
     text = tree.document_cache.read_text(path) or ""
     if _MANIFEST_KEY.search(text) or tree.document_cache.read_objects(path):
         return False
-    return bool(_CONFIG_KEY.search(text)) or _has_export_beside(tree, path)
-
-
-def _has_export_beside(tree: Tree, config_path: str) -> bool:
-    template_path = Path(config_path).parent / TEMPLATE_PATH
-    return is_generated(tree.document_cache, str(template_path))
+    if _CONFIG_KEY.search(text):
+        return True
+    return is_generated(tree.document_cache, str(Path(path).parent / TEMPLATE_PATH))
 
 
 def _check_patch_files(tree: Tree, config: YamlNode) -> Iterator[VerifyFinding]:
@@ -266,7 +260,8 @@ def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:
 def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
     """Return whether the cluster may be defined in something that `verify` did not read.
 
-    A chart counts only if its files, values or release mention the cluster's name.
+    A chart counts only if its files, values or release mention the cluster's name. They have no known schema, so they
+    are searched as text.
     """
     files = tree.document_cache.file_reader
     has_excluded_files = isinstance(files, FilteredFiles) and bool(files.excluded_paths)

@@ -4,9 +4,8 @@ A Secret that sops has encrypted needs one of two setups. Flux decrypts it if th
 `decryption.provider: sops`. Argo CD decrypts nothing itself, so the file must be listed in a generator of the kustomize
 plugin ksops, and Argo CD must run kustomize with plugins enabled.
 
-`applier.manifest` is that Application or Flux object, and None for a folder. A folder `has_external_flux` if Flux
-applies it through an object outside this repository. Its decryption settings are then unknown, and are not reported as
-missing.
+A folder `has_external_flux` if Flux applies it through an object outside this repository. Its decryption settings are
+then unknown, and are not reported as missing.
 """
 
 from collections.abc import Iterator
@@ -73,10 +72,7 @@ def _appliers_by_file(tree: Tree) -> dict[str, list[Applier]]:
 
 
 def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[str]) -> Iterator[VerifyFinding]:
-    """Yield a finding for each encrypted file that a secretGenerator reads without it being decrypted first.
-
-    Only Flux can decrypt such files.
-    """
+    """Yield a finding for each encrypted file that a secretGenerator reads as it is. Only Flux can decrypt those."""
     if applier.has_external_flux:
         return
     if applier.flux_manifest and _has_sops_decryption(applier.flux_manifest):

@@ -6,8 +6,8 @@ Such a *gap* is reported only if it contradicts the configuration.
 The gate is a ValidatingAdmissionPolicy that rejects the removal of a machine unless the cluster's RolloutPermit allows
 it. The policy's binding names that permit.
 
-A repository can serve several management clusters, so an object counts only if its applier (the Argo CD Application,
-Flux object or folder that applies it) has the same destination as the pool's.
+A repository can serve several management clusters, so an object counts only if its applier has the same destination as
+the pool's.
 """
 
 from collections.abc import Iterator
@@ -136,7 +136,10 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
     binding = _find_binding(tree, applier, manifest)
     entry = _find_config_entry(tree, applier, manifest)
 
-    providers: tuple[str, ...] = (_configured_provider(entry),) if entry else ()
+    providers: tuple[str, ...] = ()
+    if entry:
+        provider = entry.find_setting("controlPlaneProvider")
+        providers = (provider.text() if provider else registry.DEFAULT_PROVIDER,)
     if binding is None:
         if not entry or entry.is_setting_enabled("exempt", "controlPlane"):
             return None
@@ -155,11 +158,6 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
         policy=_read_bound_policy(tree, applier, binding, cluster),
         inactive_reason=explain_inactive_binding(tree, applier, binding),
     )
-
-
-def _configured_provider(entry: ClusterEntry) -> str:
-    provider = entry.find_setting("controlPlaneProvider")
-    return provider.text() if provider else registry.DEFAULT_PROVIDER
 
 
 def _read_bound_policy(tree: Tree, applier: Applier, binding: Object, cluster: str) -> GatePolicy | None:
@@ -232,8 +230,7 @@ def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: Gate
 
     # The Operator's resource gives the version, but not the controller's ServiceAccount.
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
-        version = provider.root.text("spec", "version")
-        image_tag = f":{version}"
+        image_tag = f":{provider.root.text('spec', 'version')}"
         yield ProviderController(str(provider), parse_image_version(image_tag), service_account="")
 
     for other_applier, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):

@@ -11,11 +11,7 @@ from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
 
-MIN_STARTUP_TIMEOUT = timedelta(minutes=20)
-"""The shortest MachineHealthCheck node startup timeout that `verify` accepts without a warning.
-
-A slow server takes 20 to 30 minutes to be wiped, installed and restarted.
-"""
+MIN_STARTUP_TIMEOUT = timedelta(minutes=20)  # a slow server takes 20 to 30 minutes to be wiped, installed and restarted
 STARTUP_TIMEOUT_PATHS = {
     "v1beta2": ("spec", "checks", "nodeStartupTimeoutSeconds"),
     "v1beta1": ("spec", "nodeStartupTimeout"),

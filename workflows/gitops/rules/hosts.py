@@ -11,10 +11,9 @@ The severity depends on what happens to the live object:
 - `KEPT`: it leaves git, but stays in the cluster. This is a warning too.
 
 Git rarely shows which hosts have a machine, so that is also inferred by counting: if the other hosts are too few for
-the pools, a removed host must be in use.
-A total is not enough, because a pool's `hostSelector` can confine it to some of the hosts. Three control-plane machines
-that select three hosts cannot lose one, however many worker hosts are free. A `HostDemand` pairs a set of hosts with
-the pools that have no others, so that the caller can compare the two numbers.
+the pools, a removed host must be in use. A total is not enough, because a pool's `hostSelector` can confine it to some
+of the hosts. Three control-plane machines that select three hosts cannot lose one, however many worker hosts are free.
+A `HostDemand` therefore pairs a set of hosts with the pools that have no others.
 """
 
 from collections.abc import Iterator, Sequence
@@ -49,24 +48,22 @@ _MAX_REPLICA_DIGITS = 9
 """More digits than any real pool needs. The rest is cut off, because `int` rejects a very long number."""
 
 
+@dataclass(frozen=True, slots=True)
+class HostLoss:
+    """Hosts of one kind and namespace that a commit removes, or powers off, in the same way."""
+
+    hosts: tuple[Object, ...]  # the manifests of the hosts before the commit
+    cause: str  # what happens to the hosts, such as "powered off" or "pruned by Application metal"
+    prune_outcome: PruneOutcome
+    evidence_of_use: str
+    """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
+
+
 def check_host_changes(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield findings for the hosts that the change removes, powers off or relabels."""
     for loss in find_host_losses(tree, before):
         yield report_host_loss(loss, since)
     yield from _relabelling_warnings(tree, before, since)
-
-
-@dataclass(frozen=True, slots=True)
-class HostLoss:
-    """Hosts of one kind and namespace that a commit removes, or powers off, in the same way."""
-
-    hosts: tuple[Object, ...]
-    """The manifests of the hosts before the commit."""
-    cause: str
-    """What happens to the hosts, such as "powered off" or "pruned by Application metal"."""
-    prune_outcome: PruneOutcome
-    evidence_of_use: str
-    """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
 
 
 def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
@@ -82,36 +79,6 @@ def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
     loses_machine = loss.prune_outcome is PruneOutcome.DELETED and bool(loss.evidence_of_use)
     report = make_error if loses_machine else make_warning
     return report(RULE, subject, first_host.place(), text, next=git_diff_command(since, first_host.place()))
-
-
-def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
-    """Warn about each host whose new labels leave a pool with too few hosts.
-
-    This is no error, because a running machine keeps its host. Only its successor may find none.
-    """
-    for applied_host, (_, old_host) in pair_with_base_objects(tree, before):
-        _, host = applied_host
-        if not host.is_host or _labels(host) == _labels(old_host):
-            continue
-
-        pools, hosts = _find_pools_and_hosts(tree, applied_host)
-        for demand in _compute_demands(pools, hosts):
-            has_left_pool = host.name not in demand.host_names and any(
-                pool.can_use_host(old_host) for pool in demand.pools
-            )
-            if has_left_pool and len(demand.host_names) < demand.machine_count:
-                text = (
-                    f"its new labels leave {format_count(len(demand.host_names), 'host')} for {demand}. "
-                    "No machine is removed, but a successor may find no host. "
-                    "Keep the labels, or give them to another host"
-                )
-                command = git_diff_command(since, host.place())
-                yield make_warning(RULE, host, host.place("metadata", "labels"), text, next=command)
-                break
-
-
-def _labels(host: Object) -> dict[str, str]:
-    return {key: node.text() for key, node in host.root.entries("metadata", "labels").items()}
 
 
 class _LostHost(NamedTuple):
@@ -191,8 +158,37 @@ def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
 
 
 def _is_marked_in_use(host: Object) -> bool:
-    """Return whether one of `_IN_USE_FIELDS` is true or a non-empty mapping."""
     return any(host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _IN_USE_FIELDS)
+
+
+def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
+    """Warn about each host whose new labels leave a pool with too few hosts.
+
+    This is no error, because a running machine keeps its host. Only its successor may find none.
+    """
+    for applied_host, (_, old_host) in pair_with_base_objects(tree, before):
+        _, host = applied_host
+        if not host.is_host or _labels(host) == _labels(old_host):
+            continue
+
+        pools, hosts = _find_pools_and_hosts(tree, applied_host)
+        for demand in _compute_demands(pools, hosts):
+            has_left_pool = host.name not in demand.host_names and any(
+                pool.can_use_host(old_host) for pool in demand.pools
+            )
+            if has_left_pool and len(demand.host_names) < demand.machine_count:
+                text = (
+                    f"its new labels leave {format_count(len(demand.host_names), 'host')} for {demand}. "
+                    "No machine is removed, but a successor may find no host. "
+                    "Keep the labels, or give them to another host"
+                )
+                command = git_diff_command(since, host.place())
+                yield make_warning(RULE, host, host.place("metadata", "labels"), text, next=command)
+                break
+
+
+def _labels(host: Object) -> dict[str, str]:
+    return {key: node.text() for key, node in host.root.entries("metadata", "labels").items()}
 
 
 class PoolDemand(NamedTuple):

@@ -2,15 +2,6 @@
 
 Cluster API applies `maxUnavailable` to each of them separately, so their unavailable machines add up. A cluster with
 the orchestrator's gate is not affected, because the gate takes the pools in turn.
-
-`before` is the repository at the git revision `since`, and `tree` is the repository with the change.
-
-The pools of a Cluster with a ClusterClass have no manifests, so `find_rolling_pools` works out which of them roll out.
-Cluster API gives each pool its own copy of the class's templates. It makes a new copy whenever a template's spec
-changes, even if the template was edited in place. Renaming a template without changing it starts no rollout.
-
-A new Kubernetes version rolls out one pool at a time, unless the Cluster allows more. See reconcileReferencedTemplate
-and computeMachineDeploymentVersion in Cluster API.
 """
 
 from collections.abc import Iterator
@@ -107,10 +98,7 @@ def _rolling_topology_pools(tree: Tree, before: Tree, change: ObjectChange) -> l
 
 
 def _cluster_findings(pools: list[_RollingPool], since: str, *, has_topology: bool) -> Iterator[VerifyFinding]:
-    """Yield an error for each of one cluster's rolling pools, if there are several.
-
-    `has_topology` is whether the cluster is based on a ClusterClass.
-    """
+    """Yield an error for each of one cluster's rolling pools, if there are several."""
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
         return
@@ -168,7 +156,12 @@ class TopologyCluster:
 
 
 def find_rolling_pools(after: TopologyCluster, before: TopologyCluster) -> Iterator[tuple[Object, SourceLocation]]:
-    """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
+    """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout.
+
+    Cluster API gives each pool its own copy of the class's templates. It makes a new copy whenever a template's spec
+    changes, even if the template was edited in place. Renaming a template without changing it starts no rollout.
+    See reconcileReferencedTemplate and computeMachineDeploymentVersion in Cluster API.
+    """
     old_pools = topology.list_worker_pools(before.cluster)
     old_pools_by_name = {pool.text("name"): pool for pool in old_pools if pool.text("replicas") != "0"}
     for pool in topology.list_worker_pools(after.cluster):

@@ -11,9 +11,6 @@ One value can appear in several passes. They share `reported`, the locations alr
 
 A file that is readable in the working directory may still be encrypted when git commits it, so a finding also requires
 `tree.stores_plaintext`.
-
-A template is not valid YAML until it is rendered, yet it can still commit a password to git. Of the two lines
-`password: hunter2` and `token: {{ .Values.token }}`, this module keeps the first, so that it can be reported.
 """
 
 import os
@@ -41,10 +38,7 @@ from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SOPS_DATA_ONLY_FLAG = "--encrypted-regex '^(data|stringData)$'"
-"""The sops flag that encrypts only a Secret's data.
-
-Without it, kind and name are encrypted too and the file cannot be applied.
-"""
+"""The sops flag that encrypts only a Secret's data. With kind and name encrypted too, the file cannot be applied."""
 
 _PLAINTEXT_MESSAGE = "unencrypted in git; encrypt it, and rotate any credential in it"
 
@@ -68,8 +62,13 @@ def check_plaintext_secrets(tree: Tree) -> Iterator[VerifyFinding]:
     secret_files = {item.file_path for item in tree.raw_objects if item.kind == "Secret"}
     yield from _check_kustomizations(tree, reported, secret_files)
     yield from _check_raw_objects(tree, reported, secret_files)
-    yield from _check_applied_objects(tree, reported)
-    yield from _check_helm_templates(tree, reported)
+
+    for _, item in tree.applied_objects:
+        if not tree.charts.is_template(item.file_path):
+            yield from _check_secret(tree, item, reported, suggest_sops=False)
+    for path in sorted(tree.chart_template_paths):
+        for item in find_literal_secrets(tree.document_cache.read_text(path) or "", path):
+            yield from _check_secret(tree, item, reported, suggest_sops=False)
 
 
 def _check_kustomizations(tree: Tree, reported: set[SourceLocation], secret_files: set[str]) -> Iterator[VerifyFinding]:
@@ -85,18 +84,6 @@ def _check_raw_objects(tree: Tree, reported: set[SourceLocation], secret_files: 
         if is_ksops or is_builtin_generator:
             yield from _check_generator(tree, item.root, str(item), reported, secret_files)
         yield from _check_secret(tree, item, reported, suggest_sops=True)
-
-
-def _check_applied_objects(tree: Tree, reported: set[SourceLocation]) -> Iterator[VerifyFinding]:
-    for _, item in tree.applied_objects:
-        if not tree.charts.is_template(item.file_path):
-            yield from _check_secret(tree, item, reported, suggest_sops=False)
-
-
-def _check_helm_templates(tree: Tree, reported: set[SourceLocation]) -> Iterator[VerifyFinding]:
-    for path in sorted(tree.chart_template_paths):
-        for item in find_literal_secrets(tree.document_cache.read_text(path) or "", path):
-            yield from _check_secret(tree, item, reported, suggest_sops=False)
 
 
 def _outside_kustomizations(tree: Tree) -> Iterator[YamlNode]:
@@ -153,17 +140,13 @@ def _check_generator(
     The location of each literal is added to `seen`, so that the generated Secret is not reported again.
     `secret_files` are the files that contain a Secret manifest.
     """
-    yield from _check_literals(tree, entry, subject, seen)
-    yield from _check_files(tree, entry, subject, secret_files)
-
-
-def _check_literals(tree: Tree, entry: YamlNode, subject: str, seen: set[SourceLocation]) -> Iterator[VerifyFinding]:
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
         argo_cd_type = entry.text("options", "labels", ARGO_CD_SECRET_LABEL)
         if is_secret(key, value.strip("'\""), argo_cd_type) and tree.stores_plaintext(literal.place.path):
             yield make_error("plaintext-secret", subject, literal.place, f"literal {key} {_PLAINTEXT_MESSAGE}")
+    yield from _check_files(tree, entry, subject, secret_files)
 
 
 def _check_files(tree: Tree, entry: YamlNode, subject: str, secret_files: set[str]) -> Iterator[VerifyFinding]:
@@ -209,7 +192,11 @@ def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
 
 
 def find_literal_secrets(template: str, path: str) -> Iterator[Object]:
-    """Yield each Secret in the text of a Helm template, with only the values that are written literally."""
+    """Yield each Secret in the text of a Helm template, with only the values that are written literally.
+
+    A template is not valid YAML until it is rendered, yet it can still commit a password to git. Of the two lines
+    `password: hunter2` and `token: {{ .Values.token }}`, the first is kept, so that it can be reported.
+    """
     text = template.replace("\r\n", "\n")
     # A comment is replaced by its line breaks, so that the line numbers stay correct.
     text = TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), text)

@@ -89,10 +89,6 @@ def _check_manifest(manifest: Object) -> Iterator[VerifyFinding]:
         yield make_error("malformed", manifest, manifest.place(*error.field_path), error.problem)
         return
 
-    yield from _check_strategy_and_size(manifest, pool)
-
-
-def _check_strategy_and_size(manifest: Object, pool: Pool) -> Iterator[VerifyFinding]:
     strategy_path = _strategy_path(manifest)
     problems = list(check_pool_strategy(pool))
     if not manifest.is_kind(MACHINE_DEPLOYMENT):

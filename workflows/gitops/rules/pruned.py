@@ -2,9 +2,6 @@
 
 This includes renaming a pool, which is not a rolling update.
 
-`applier.manifest` is that Application or Flux object, and None for a folder. Its *destination* is the cluster to which
-it applies objects. `before` is the repository at the git revision `since`, and `tree` is the one with the change.
-
 `find_removed_objects` first matches each old applier by name with its new versions, so that moving an Application's
 manifest does not look like removing all its objects. An object is removed unless one of those new versions applies it.
 The objects of a plain folder count as applied as long as anything sends them to the same cluster.
@@ -21,8 +18,7 @@ from workflows.gitops.findings import Severity, VerifyFinding, make_warning
 from workflows.gitops.objects import Object, group_pairs, may_be_same_namespace
 from workflows.gitops.tree import Tree, name_of
 
-_RULE_ID = "parallel-deployments"
-"""Like a parallel rollout, pruning takes several machines down at once."""
+_RULE_ID = "parallel-deployments"  # like a parallel rollout, pruning takes several machines down at once
 PRUNED_CLAUSE = "and prunes: that deletes all its machines at once"
 OWNED_CLAUSE = "but Argo CD prunes nothing that has an owner: it keeps its machines until you delete it"
 PRUNING_UNKNOWN_CLAUSE = "which this tree does not show"
@@ -121,10 +117,7 @@ def has_machines(resource: Object) -> bool:
 
 
 def is_deleted_automatically(applier: Applier, resource: Object, new_manifest: Object | None) -> bool:
-    """Return whether a Cluster or pool that is no longer applied is deleted without a person's request.
-
-    An unknown applier counts as pruning.
-    """
+    """Return whether a dropped Cluster or pool is deleted without a person's request. An unknown applier prunes."""
     if _is_kept_by_argo_cd(resource, new_manifest):
         return False
     return predict_pruning(resource, applier.manifest, new_manifest) is PruneOutcome.DELETED

@@ -18,7 +18,7 @@ from workflows.gitops.edits.kubeadm import describe_reordering, find_changed_arg
 from workflows.gitops.edits.stored import KUBEADM_CONFIG_PATHS, comparable_spec
 from workflows.gitops.edits.values import FieldPath, find_differences, format_field_path, normalize_duration, value_at
 from workflows.gitops.edits.violations import AdmissionViolation
-from workflows.gitops.edits.webhooks import find_admission_violations
+from workflows.gitops.edits.webhooks import DEPLOYMENT_LABEL, find_admission_violations
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import CLUSTER_CLASS, Object
 from workflows.gitops.rules.spelling import check_moved_fields
@@ -48,7 +48,6 @@ without a spare machine) to existing machines.
 
 ALLOW_TOPOLOGY_ANNOTATION = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
 """The annotation that allows adding a topology to an existing Cluster."""
-DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 SELECTOR_PATH = ("spec", "selector", "matchLabels")
 MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
@@ -158,8 +157,7 @@ class ImmutableField:
     field_path: tuple[str, ...]
     api_version: str = ""
     """The API version of `kind` in which the field is immutable. Empty if it is immutable in all versions."""
-    only_removal_is_rejected: bool = False
-    """Whether the field's value may change, so that only its removal is rejected."""
+    only_removal_is_rejected: bool = False  # whether the field's value may change, so that only its removal is rejected
 
 
 IMMUTABLE_FIELDS = (
@@ -170,10 +168,7 @@ IMMUTABLE_FIELDS = (
     ImmutableField(CLUSTER, ("spec", "topology"), only_removal_is_rejected=True),
     *(ImmutableField(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
-"""The fields that Cluster API's webhooks treat as immutable.
-
-Source: Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission).
-"""
+"""The fields that the webhooks of Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission) fix."""
 
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:

@@ -1,9 +1,6 @@
 """Decide which values of a Secret or an environment file are plaintext secrets.
 
 Every value counts as secret unless it is known to be harmless, such as a placeholder or a certificate.
-
-The Cluster API Operator takes a provider's settings and its credentials from one Secret.
-The last word of a variable's name says what it holds, and the value must have that form.
 """
 
 import base64
@@ -42,13 +39,10 @@ ARGO_CD_HARMLESS_KEYS = frozenset(
 TLS_ONLY_CONFIG = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
 """Matches the `config` of an Argo CD cluster Secret that has only TLS trust settings and no credentials."""
 URL_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
-"""Matches a password in a URL."""
-ENV_LINE = re.compile(r"([\w.-]+)=(.*)")
-"""Matches a KEY=value line of an environment file."""
+ENV_LINE = re.compile(r"([\w.-]+)=(.*)")  # a KEY=value line of an environment file
 RESOURCE_SET_TYPE = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
-NO_KEY = ""
-"""The key of a value that has none, such as the whole content of a file."""
+NO_KEY = ""  # the key of a value that has none, such as the whole content of a file
 
 _VARIABLE_NAME = re.compile(r"[A-Z][A-Z0-9]*(_[A-Z0-9]+)+")
 _CREDENTIAL_NAME = re.compile(r"PASS|PWD|TOKEN|SECRET|KEY|CRED|HOOK|(\b|_)PIN_")
@@ -162,7 +156,11 @@ def parse_env_file(text: str) -> Iterator[tuple[str, str]]:
 
 
 def _is_provider_setting(key: str, value: str) -> bool:
-    """Return whether a variable is known not to be a secret, like `CLUSTER_TOPOLOGY=true` or `IRONIC_IP=192.0.2.1`."""
+    """Return whether a variable is known not to be a secret, like `CLUSTER_TOPOLOGY=true` or `IRONIC_IP=192.0.2.1`.
+
+    The Cluster API Operator takes a provider's settings and its credentials from one Secret. The last word of a
+    variable's name says what it holds, and the value must have that form.
+    """
     if not _VARIABLE_NAME.fullmatch(key):
         return False
     value = value.strip().strip("'\"")

@@ -79,8 +79,7 @@ class MovedField(NamedTuple):
     """A required field whose path differs between two API versions of a kind."""
 
     kind: Kind
-    new_api_version: str
-    """The API version that introduced the new path."""
+    new_api_version: str  # the API version that introduced the new path
     old_path: tuple[str, ...]
     new_path: tuple[str, ...]
 

@@ -206,10 +206,7 @@ def _find_health_script(tree: Tree, argo_cd: ArgoCdInstance | None) -> YamlNode 
 
 
 def _legacy_scripts(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode]:
-    """Return the health scripts in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
-
-    Its entries may have wildcards.
-    """
+    """Return the health scripts in the pre-2.0 key `resource.customizations`, whose entries may have wildcards."""
     exact: list[YamlNode] = []
     by_wildcard: list[YamlNode] = []
     for setting in tree.argo_cd_instances.find_setting_definitions(argo_cd, "resource.customizations"):
@@ -239,10 +236,7 @@ def _get_sync_wave(item: Object) -> int | None:
 
 
 def _parse_int_annotation(annotation: YamlNode) -> int | None:
-    """Parse an annotation as an integer.
-
-    Return None if it is invalid or unquoted, since annotations must be strings.
-    """
+    """Return the annotation as an integer, or None if it is invalid or unquoted, since annotations must be strings."""
     try:
         return int(annotation.value) if isinstance(annotation.value, str) else None
     except ValueError:

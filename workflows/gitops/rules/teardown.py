@@ -1,4 +1,4 @@
-"""Find the teardowns in a change: removals that delete machines in spite of the protection of their pools.
+"""Report the teardowns in a change: removals that delete machines in spite of the protection of their pools.
 
 A commit can remove the Namespace of a cluster, or a CRD that its machines need. It can also remove the Cluster together
 with the policies that protect it. If Argo CD or Flux then prunes the object, all the machines go at once.
@@ -8,9 +8,6 @@ The Clusters and pools that existed before the change, and that could be lost in
 `find_teardowns` compares `before` with `tree`, the repository after the change. For each removed object it asks which
 residents would go with it, and then whether its applier would really delete it. For example, removing the Namespace
 `prod` takes every resident in `prod` along, but is no teardown if its Flux Kustomization never prunes.
-
-The `protect` setting is exported as admission policies, their bindings and labels on the RolloutPermit. They are looked
-up in the management cluster to which the applier deploys.
 """
 
 from collections.abc import Iterator
@@ -44,6 +41,19 @@ from workflows.manifests.admission import deletion, namespaces, protection
 RULE = "teardown"
 
 
+@dataclass(frozen=True, slots=True)
+class Teardown:
+    """An object that its applier no longer applies, and whose deletion would remove machines."""
+
+    removed_object: Object  # a Namespace, a CRD, or a Cluster or control plane that also loses its protection
+    old_applier: Applier  # what applied it before the change
+    new_applier_manifest: Object | None
+    """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
+    prune_outcome: PruneOutcome
+    lost_objects: tuple[AppliedObject, ...]
+    """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
+
+
 def check_teardowns(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each teardown, or a warning if Argo CD waits for a person before it deletes."""
     reported: set[tuple[str, ...]] = set()
@@ -68,21 +78,6 @@ def check_teardowns(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
         report = make_error if teardown.prune_outcome is PruneOutcome.DELETED else make_warning
         command = git_diff_command(since, teardown.removed_object.place())
         yield report(RULE, teardown.removed_object, place, text, next=command)
-
-
-@dataclass(frozen=True, slots=True)
-class Teardown:
-    """An object that its applier no longer applies, and whose deletion would remove machines."""
-
-    removed_object: Object
-    """A Namespace, a CRD, or a Cluster or control plane that also loses its protection."""
-    old_applier: Applier
-    """What applied it before the change."""
-    new_applier_manifest: Object | None
-    """That Application, Kustomization or HelmRelease after the change. None if it is gone, or was never known."""
-    prune_outcome: PruneOutcome
-    lost_objects: tuple[AppliedObject, ...]
-    """The Clusters and pools that are deleted with it. A RolloutPermit that is still applied stands for its cluster."""
 
 
 def _precedence(teardown: Teardown) -> tuple[bool, bool]:
@@ -243,7 +238,10 @@ class Safeguard(NamedTuple):
 
 
 def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[Safeguard]:
-    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting."""
+    """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting.
+
+    They are looked up in the management cluster to which the applier deploys.
+    """
     namespace = item.namespace or applier.default_namespace or "default"
     if _is_gate_disabled(tree, applier, namespace):
         return set()

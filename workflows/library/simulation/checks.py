@@ -38,8 +38,7 @@ _SELECTOR_TERM = re.compile(
 )
 """One term of a label selector. The operator is empty if the term only tests whether the label exists."""
 _OPERATOR_NAMES = {"<": "lt", ">": "gt"}
-_TERM_SEPARATOR = re.compile(r",(?![^(]*\))")
-"""A comma outside parentheses."""
+_TERM_SEPARATOR = re.compile(r",(?![^(]*\))")  # a comma outside parentheses
 
 
 def evaluate_check(

@@ -71,15 +71,12 @@ class FaultInjector:
         self._checks = checks
         self._original_machines = {machine.name: machine for machine in world.machines()}
         self._host_by_machine = {machine.name: machine.server_address for machine in world.machines()}
-        self._failing_until: dict[Check, float] = {}
-        """The simulated second at which each check that has failed passes again."""
+        self._failing_until: dict[Check, float] = {}  # the second at which each failed check passes again
         self._unused_faults: list[Fault] = []
         self._has_run_ended = False
-        self._machines_at_first_power_off: list[MachineRecord] = []
-        """The machines that had not been removed when the first host lost its power."""
+        self._machines_at_first_power_off: list[MachineRecord] = []  # those that had not been removed by then
         self.workloads = SimulatedWorkloads(world)
-        self.last_fault_second = 0.0
-        """The simulated second at which the last of the scheduled faults begins or ends."""
+        self.last_fault_second = 0.0  # when the last of the scheduled faults begins or ends
 
         for fault in requested:
             self._validate(fault)
@@ -193,12 +190,12 @@ class FaultInjector:
 
     def _on_next_occupant(self, original_name: str, previous: str | None, action: Callable[[], None]) -> None:
         """Call `action` once a Machine other than `previous` claims the host of this original machine."""
-        self._world.schedule_when(lambda: self._is_host_reused(original_name, previous), action)
 
-    def _is_host_reused(self, original_name: str, previous: str | None) -> bool:
-        """Return whether the host of this original machine now has a Machine other than `previous`."""
-        machine = self._machine_on_host_of(original_name)
-        return machine is not None and machine.name != previous
+        def is_host_reused() -> bool:
+            machine = self._machine_on_host_of(original_name)
+            return machine is not None and machine.name != previous
+
+        self._world.schedule_when(is_host_reused, action)
 
     def _machine_on_host_of(self, original_name: str) -> MachineRecord | None:
         """Return the Machine on the host that this original machine had at the start, or None if that host is free."""

@@ -33,11 +33,8 @@ from workflows.manifests.hooks.values import is_always_empty
 from workflows.rehearse.surroundings import HookAttempt
 from workflows.site import Hook, Site
 
-_SIGTERM_EXIT_CODE = 143
-"""The exit code of a hook's pod that is terminated at its timeout."""
-
-_PYTHON_ERROR_EXIT_CODE = 1
-"""The exit code of Python after an uncaught exception, or after `sys.exit` with a message."""
+_SIGTERM_EXIT_CODE = 143  # of a hook's pod that is terminated at its timeout
+_PYTHON_ERROR_EXIT_CODE = 1  # after an uncaught exception, or `sys.exit` with a message
 
 
 class HookKey(NamedTuple):
@@ -63,8 +60,7 @@ class SimulatedHooks:
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
-        self.hooks_by_key = _select_run_hooks(site, hooks_parameter)
-        """The run's hooks, in the order in which they run."""
+        self.hooks_by_key = _select_run_hooks(site, hooks_parameter)  # in the order in which they run
         self._stand_ins: dict[HookKey, Callable[..., object]] = {}
         self._keys_to_execute: set[HookKey] = set()
         self._register_stand_ins(stand_ins)
@@ -86,6 +82,38 @@ class SimulatedHooks:
                     raise RunError(f"only a pod can run hook {selector}. Next: pass a function for it in hooks")
                 self._keys_to_execute.add(key)
 
+    def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
+        """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
+        key = HookKey(phase, name)
+        hook = self.hooks_by_key[key]
+        values = {input_name: run_values.get(input_name, "") for input_name in hook.values}
+        values.update(hook.with_)
+        if key in self._stand_ins:
+            outcome = _call_stand_in(self._stand_ins[key], values)
+        elif key in self._keys_to_execute:
+            outcome = self._run_program(phase, hook, values)
+        else:
+            outcome = HookOutcome(exit_code=0)  # assumed to succeed
+
+        call = HookCall(
+            name=name,
+            phase=phase.value,
+            machine=values["machine"],
+            values=MappingProxyType(values),
+            at=now,
+            executed=self._has_code(key),
+            result=outcome.result,
+            error=outcome.error,
+        )
+        self.calls.append(call)
+
+        if outcome.exit_code == 0:
+            return HookAttempt(outcome.result)
+        failure = f"main: Error (exit code {outcome.exit_code})"  # Argo's message for a failed container
+        if hook.log_in_message:
+            failure += f": {outcome.error}"
+        return HookAttempt(failure_message=failure)
+
     def describe_unexecuted_hooks(self) -> list[str]:
         """Return the hooks of which no code has run, because they have none or were never due."""
         executed = {(call.phase, call.name) for call in self.calls if call.executed}
@@ -95,9 +123,8 @@ class SimulatedHooks:
         """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
         executed_names = {call.name for call in self.calls if call.executed}
         for phase, name in filter(self._has_code, self.hooks_by_key):
-            if (
-                succeeded and name not in executed_names
-            ):  # a test of a failed run may expect that the hook is not called
+            # A test of a failed run may expect that the hook is not called.
+            if succeeded and name not in executed_names:
                 yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
             for difference in self._differences_from_real_run(phase, self.hooks_by_key[HookKey(phase, name)]):
                 yield f"{phase} hook {name} {difference}"
@@ -142,38 +169,6 @@ class SimulatedHooks:
         before_hook_was_assumed = any(not call.executed for call in before_calls)
         if "prepared" in arguments and got_empty_prepared and before_hook_was_assumed:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
-
-    def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> HookAttempt:
-        """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
-        key = HookKey(phase, name)
-        hook = self.hooks_by_key[key]
-        values = {input_name: run_values.get(input_name, "") for input_name in hook.values}
-        values.update(hook.with_)
-        if key in self._stand_ins:
-            outcome = _call_stand_in(self._stand_ins[key], values)
-        elif key in self._keys_to_execute:
-            outcome = self._run_program(phase, hook, values)
-        else:
-            outcome = HookOutcome(exit_code=0)  # assumed to succeed
-
-        call = HookCall(
-            name=name,
-            phase=phase.value,
-            machine=values["machine"],
-            values=MappingProxyType(values),
-            at=now,
-            executed=self._has_code(key),
-            result=outcome.result,
-            error=outcome.error,
-        )
-        self.calls.append(call)
-
-        if outcome.exit_code == 0:
-            return HookAttempt(outcome.result)
-        failure = f"main: Error (exit code {outcome.exit_code})"  # Argo's message for a failed container
-        if hook.log_in_message:
-            failure += f": {outcome.error}"
-        return HookAttempt(failure_message=failure)
 
     def _has_code(self, key: HookKey) -> bool:
         return key in self._stand_ins or key in self._keys_to_execute

@@ -115,8 +115,7 @@ class MomentRecorder:
         self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
         self._last_states: list[_MachineState] = []
         self.moments: list[Moment] = []
-        self.pool_by_removed_machine: dict[str, str] = {}
-        """The pool of each removed machine, in the order of their removal."""
+        self.pool_by_removed_machine: dict[str, str] = {}  # in the order of their removal
         world.event_callbacks.append(self._record_change)
         self._record_change()
 

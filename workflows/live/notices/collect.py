@@ -1,11 +1,8 @@
 """The notices that `status` shows: each problem, when it began, its impact and the commands to run.
 
-A notice is an `Insight`. Rule violations use the same text as a run's log.
-
-Each function in `NOTICE_SOURCES` looks for one kind of problem, and yields nothing if the cluster does not have it.
-
-They all take the `Situation`, which is what the CLI has just read: the cluster, its Lease and its runs. Most are in
-modules of their own, and this module has the short ones. `collect_notices` calls them all, and sorts the result.
+Each function in `NOTICE_SOURCES` looks for one kind of problem in the `Situation`, and yields nothing if the cluster
+does not have it. Most are in other modules, and this one has the short ones. `collect_notices` calls them all, and
+sorts the result. Rule violations use the same text as a run's log.
 """
 
 from collections.abc import Callable, Iterator
@@ -134,10 +131,7 @@ def _open_remediation_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def run_log_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield a `status` notice for each warning or informational message that a run would log.
-
-    Skip those that `status` already shows elsewhere.
-    """
+    """Yield each warning or note that a run would log, except those that `status` already shows elsewhere."""
     already_reported = {*report_gate_state(situation.poll), *find_blocked_deletions(situation)}
     for finding in collect_info_findings(situation.poll):
         # `paused_pool_notices` reports the rule `paused`, and `newest-spec` belongs only in a run's log.
@@ -167,11 +161,7 @@ def _unreachable_cluster_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def missing_data_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield notices about information that is missing from the `status` output.
-
-    There are three cases: data could not be read, the control plane is unsupported, or a ClusterClass pool has not been
-    given the new version yet.
-    """
+    """Yield what `status` leaves out: a pending ClusterClass upgrade, an unsupported control plane, unreadable data."""
     for pool in situation.poll.pools:
         if pool.pending_upgrade_message and not is_outdated(situation.poll.snapshot, pool):
             impact = f"Its machines ({pool.replicas}) will be replaced too, and are not counted yet."

@@ -73,9 +73,7 @@ def _has_hook_failed(failure: RunFailure) -> bool:
 
 def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
     """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
-    if not failure.refusal_rule_ids:
-        return "last-run"
-    if failure.needs_commit or not unacknowledged_failures(situation):
+    if failure.refusal_rule_ids and (failure.needs_commit or not unacknowledged_failures(situation)):
         return failure.refusal_rule_ids[0]
     return "last-run"
 
@@ -120,11 +118,7 @@ def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
 
 
 def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
-    """Return the remedies for a failed run.
-
-    Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
-    earlier release has stored none.
-    """
+    """Return the remedies for the machines' current state, then the stored ones. An earlier release stored none."""
     stored_remedies = failure.applicable_remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
     if not can_submit(situation):
@@ -142,17 +136,6 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     if can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
         current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
     return (*current_remedies, *stored_remedies)
-
-
-def warn_against_new_run(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
-    """Return the advice not to submit a run yet. Empty if a run is active, or if a remedy is simply to start one."""
-    if situation.active_run:
-        return ()
-    for remedy in offered_remedies:
-        needs_preparation = bool(remedy.first)
-        if remedy.ends_with_a_run and not needs_preparation:
-            return ()
-    return (_DO_NOT_SUBMIT_YET,)
 
 
 def refusal_notices(situation: Situation) -> Iterator[Insight]:
@@ -207,3 +190,14 @@ def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
 
     headline = look_up_rule(finding.rule).headline or f"A run cannot start: {format_subject_and_cause(finding)}"
     return notice_from_finding(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
+
+
+def warn_against_new_run(situation: Situation, offered_remedies: Iterable[Remedy] = ()) -> tuple[str, ...]:
+    """Return the advice not to submit a run yet. Empty if a run is active, or if a remedy is simply to start one."""
+    if situation.active_run:
+        return ()
+    for remedy in offered_remedies:
+        needs_preparation = bool(remedy.first)
+        if remedy.ends_with_a_run and not needs_preparation:
+            return ()
+    return (_DO_NOT_SUBMIT_YET,)

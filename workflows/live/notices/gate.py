@@ -27,8 +27,7 @@ from workflows.live.gate import Liveness, active_overrides, admitted_permits, is
 from workflows.live.insight import Insight, Level, cluster_command
 from workflows.live.situation import Situation
 
-_MAX_OVERRIDE_TEXT_LENGTH = 500
-"""The limit for an override's notice, which quotes free text from whoever opened the gate."""
+_MAX_OVERRIDE_TEXT_LENGTH = 500  # the notice quotes free text from whoever opened the gate
 
 
 def gate_health_notices(situation: Situation) -> Iterator[Insight]:

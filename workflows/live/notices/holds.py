@@ -43,7 +43,6 @@ from workflows.live.notices.suspended import delayed_work_notices, released_sema
 from workflows.live.situation import Situation
 
 _RULES_WITH_OWN_NOTICE = ("override", "replacement", "suspended")
-
 _MAX_NAMES_IN_HEADLINE = 2
 
 
@@ -52,12 +51,8 @@ def gate_state_notices(situation: Situation) -> Iterator[Insight]:
     # After a failed run, the `submit` commands in the remedies need `--acknowledge`.
     poll = with_acknowledge_flag(situation, situation.poll_with_run_scope)
     yield from override_notices(poll)
-    if is_gate_active(poll.snapshot):
-        yield from _active_gate_notices(situation, poll)
-
-
-def _active_gate_notices(situation: Situation, poll: Poll) -> Iterator[Insight]:
-    """Yield the notices of an active gate: first about each pool's next removal, then about the whole cluster."""
+    if not is_gate_active(poll.snapshot):
+        return
     yield from delayed_work_notices(situation)
     pool_plans = plan(poll)
     # A deadlock has its own notice. The remaining findings begin with one for each pool.
@@ -154,15 +149,12 @@ def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
         headline = f"A precondition holds the rollout: {wait.rule}"
         return notice_from_finding(Level.WARNING, finding, headline=headline)
 
+    headline = look_up_rule(wait.rule).headline
+    if wait.rule == "window":
+        headline = "A hook uses up the maintenance windows"
     impact = "A run waits without a timeout."
     held_since = poll.run_state.held_since
-    return notice_from_finding(Level.WARNING, finding, since=held_since, impact=impact, headline=_headline(wait))
-
-
-def _headline(wait: Wait) -> str:
-    if wait.rule == "window":
-        return "A hook uses up the maintenance windows"
-    return look_up_rule(wait.rule).headline
+    return notice_from_finding(Level.WARNING, finding, since=held_since, impact=impact, headline=headline)
 
 
 def _needs_attention(poll: Poll, wait: Wait) -> bool:

@@ -110,10 +110,7 @@ def awaits_a_run(situation: Situation) -> bool:
 def _open_replacement_notice(
     situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
 ) -> Insight:
-    """Return the notice for an open replacement.
-
-    `submit_remedies` holds the remedy that submits a run. It is empty if this notice should not advise a run.
-    """
+    """Return the notice for an open replacement. `submit_remedies` is empty if it should not advise a run."""
     poll = situation.poll
     message = describe_replacement(replacement)
     if host := _awaited_host(situation, replacement):
@@ -141,10 +138,10 @@ def _awaited_host(situation: Situation, replacement: Replacement) -> FreedHost |
     if not (run_state and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
 
-    hosts = run_state.freed_hosts.values()
-    return next(
-        (host for host in hosts if host.machine_name in (replacement.removed_machine_name, replacement.name)), None
-    )
+    for host in run_state.freed_hosts.values():
+        if host.machine_name in (replacement.removed_machine_name, replacement.name):
+            return host
+    return None
 
 
 def _awaiting_run_notice(
@@ -180,8 +177,7 @@ class _SkipOffer(NamedTuple):
     """The ways to close a replacement without a run."""
 
     remedies: tuple[Remedy, ...] = ()
-    commands: tuple[str, ...] = ()
-    """The commands of the one remedy that the notice suggests next."""
+    commands: tuple[str, ...] = ()  # those of the one remedy that the notice suggests next
     cautions: tuple[str, ...] = ()
 
 

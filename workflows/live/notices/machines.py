@@ -48,31 +48,20 @@ def find_blocked_deletions(situation: Situation) -> list[Finding]:
 
 def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
     """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
+    impact = "The rollout cannot continue until that is resolved."
+    avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
+    machines_by_name = {machine.name: machine for machine in situation.poll.snapshot.machines}
     for finding in find_blocked_deletions(situation):
-        impact = "The rollout cannot continue until that is resolved."
-        avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
-        if not finding.gist:
-            yield notice_from_finding(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,))
-            continue
-
+        fields: dict[str, object] = {"machine": finding.machine, "impact": impact, "avoid": (avoid,)}
         # A finding has a gist if its full text soon goes out of date. Such a text makes a poor headline.
-        machines_by_name = {machine.name: machine for machine in situation.poll.snapshot.machines}
-        yield notice_from_finding(
-            Level.WARNING,
-            finding,
-            machine=finding.machine,
-            impact=impact,
-            avoid=(avoid,),
-            headline=f"The deletion of {finding.machine} does not end",
-            since=machines_by_name[finding.machine].deleting_since,
-        )
+        if finding.gist:
+            fields["headline"] = f"The deletion of {finding.machine} does not end"
+            fields["since"] = machines_by_name[finding.machine].deleting_since
+        yield notice_from_finding(Level.WARNING, finding, **fields)
 
 
 def last_copy_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn of the machines that are down and may hold the last copy of some data.
-
-    A run removes such a machine only if the operator names it.
-    """
+    """Warn of the machines that are down and may hold the last copy of some data."""
     down_machines = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
     if down_machines and not situation.active_run:
         yield Insight(
@@ -177,24 +166,18 @@ def blocked_pool_notices(situation: Situation) -> Iterator[Insight]:
     is_control_plane_rolling = any(machine_phase(machine) is not Phase.DONE for machine in control_plane)
 
     for pool in situation.poll.pools:
-        if cause := pool_blocked_reason(snapshot, pool):
-            may_be_transient = pool.scope is Scope.WORKERS or _has_recent_ready_change(situation, pool)
-            is_expected = is_control_plane_rolling and may_be_transient
-            yield _blocked_pool_notice(situation, pool, cause, is_expected=is_expected)
-
-
-def _blocked_pool_notice(situation: Situation, pool: Pool, cause: str, *, is_expected: bool) -> Insight:
-    headline = f"{pool} is blocked"
-    message = f"{headline}: {cause}"
-    if is_expected:
-        return Insight(level=Level.INFO, what=message, headline=headline)
-    return Insight(
-        level=Level.WARNING,
-        what=message,
-        headline=headline,
-        impact="Its rollout cannot continue until that is resolved.",
-        remedies=(_inspect_pool(situation, pool),),
-    )
+        cause = pool_blocked_reason(snapshot, pool)
+        if not cause:
+            continue
+        headline = f"{pool} is blocked"
+        message = f"{headline}: {cause}"
+        may_be_transient = pool.scope is Scope.WORKERS or _has_recent_ready_change(situation, pool)
+        if is_control_plane_rolling and may_be_transient:
+            yield Insight(level=Level.INFO, what=message, headline=headline)
+        else:
+            impact = "Its rollout cannot continue until that is resolved."
+            inspection = _inspect_pool(situation, pool)
+            yield Insight(level=Level.WARNING, what=message, headline=headline, impact=impact, remedies=(inspection,))
 
 
 def _has_recent_ready_change(situation: Situation, pool: Pool) -> bool:

@@ -50,6 +50,17 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
             yield notice_from_finding(Level.WARNING, finding, details=())
 
 
+def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Remedy, ...]:
+    """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
+    if not _may_need_a_retry(situation, replacement):
+        return ()
+    retries = suggest_retries(situation.poll, [replacement])
+
+    if _should_retry_first(situation, replacement, retries):
+        return retries
+    return tuple(drop_revert_priority(retry) for retry in retries)
+
+
 def _can_take_back(situation: Situation, replacement: Replacement) -> bool:
     """Return whether a run can replace a reverted successor. One that is down may need an operator first."""
     poll = situation.poll
@@ -74,17 +85,6 @@ def _is_ordinary_run_enough(replacement: Replacement, retries: tuple[Remedy, ...
     That wait does not keep a run from replacing the successor itself.
     """
     return replacement.awaits_only_workloads and not any(retry.first for retry in retries)
-
-
-def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Remedy, ...]:
-    """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
-    if not _may_need_a_retry(situation, replacement):
-        return ()
-    retries = suggest_retries(situation.poll, [replacement])
-
-    if _should_retry_first(situation, replacement, retries):
-        return retries
-    return tuple(drop_revert_priority(retry) for retry in retries)
 
 
 def _should_retry_first(situation: Situation, replacement: Replacement, retries: tuple[Remedy, ...]) -> bool:

@@ -23,12 +23,7 @@ def run_limit_notices(situation: Situation, run_timeout: timedelta | None = None
         yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=message, impact=impact)
 
 
-def _exceeded_limits(situation: Situation, run_timeout: timedelta | None = None) -> Iterator[Finding]:
-    """Yield a finding for each limit that the rest of the rollout would exceed.
-
-    The time limit is the first that is set of: the run parameter `deadline`, the argument `run_timeout`, and the
-    deadline of the installed WorkflowTemplate.
-    """
+def _exceeded_limits(situation: Situation, run_timeout: timedelta | None) -> Iterator[Finding]:
     run_state = with_history(situation.poll.run_state, situation.lease_state)
     poll = replace(situation.poll_with_run_scope, run_state=run_state)
     snapshot = poll.snapshot

@@ -35,11 +35,8 @@ MAX_POLL_GAP = timedelta(minutes=2)
 A run renews the Lease every 15 s. The rest of the time allows for a pod restart.
 """
 
-RUN_ENDING_KEY = "ending"
-"""The key of the notice about a step that has failed and will not be retried."""
-LOST_POD_KEY = "lost-pod"
-"""The key of the notice about a step that has lost its pod, and that Argo will retry."""
-
+RUN_ENDING_KEY = "ending"  # of the notice about a step that has failed and will not be retried
+LOST_POD_KEY = "lost-pod"  # of the notice about a step that has lost its pod, and that Argo will retry
 UNFINISHED_SELECTOR = "workflows.argoproj.io/completed=false"
 
 
@@ -123,10 +120,8 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
             remedies=(inspection_remedy("Wait. To see the other clusters", "capi-rollout status --all"),),
         )
 
-    if mutex_notices := list(_queued_run_mutex_notices(situation)):
-        yield from mutex_notices
-    elif run.phase == "Pending" and run.blocked_reason:
-        yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
+    if run.phase == "Pending":
+        yield from _pending_run_notices(run)
 
     if situation.queued_runs:
         queued_names = join_truncated(queued.name for queued in situation.queued_runs)
@@ -138,72 +133,11 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
         )
 
 
-def pending_pod_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn if the run has started but its pod cannot, for example because of the image or a lack of Node capacity."""
-    run = situation.active_run
-    if run is None or run.phase == "Pending" or not run.blocked_reason:
-        return
-    yield Insight(
-        level=Level.WARNING,
-        what=f"Run {run.name} is waiting: {run.blocked_reason}",
-        since=run.created_at,
-        headline=f"A pod of run {run.name} cannot start",
-        remedies=(inspection_remedy("check the run's pods", _pods_command("describe", situation, run)),),
-    )
-
-
-def _pods_command(verb: str, situation: Situation, run: Run) -> str:
-    return f"kubectl -n {situation.run_namespace} {verb} pods -l workflows.argoproj.io/workflow={run.name}"
-
-
-def failed_step_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn if the active run's step has failed for good, or waits for Argo to retry it."""
-    run = situation.active_run
-    if run is None or run.shutdown_strategy:  # a stop also ends the pod, but is no accident
-        return
-
-    watch_command = cli_command("watch", situation)
-    if run.failed_step:
-        headline = f"Run {run.name} is ending, because its step {run.failed_step.name} has failed"
-        impact = "It permits no further removal. Hooks that are running finish first."
-        wait_remedy = inspection_remedy("wait for the run to end, which shows the next command", watch_command)
-        yield _step_warning(
-            key=RUN_ENDING_KEY, step=run.failed_step, headline=headline, impact=impact, remedy=wait_remedy
-        )
-    elif run.step_with_lost_pod and not run.is_suspended_in_argo:
-        headline = f"Run {run.name} has lost the pod of its step {run.step_with_lost_pod.name}"
-        impact = "Nothing monitors the cluster until Argo starts another pod."
-        wait_remedy = inspection_remedy("wait for Argo to retry the step, which can take 20 minutes", watch_command)
-        yield _step_warning(
-            key=LOST_POD_KEY, step=run.step_with_lost_pod, headline=headline, impact=impact, remedy=wait_remedy
-        )
-
-
-def adapt_notice_for_watch(notice: Insight) -> Insight:
-    """Return the notice without the advice to run `watch`, and without the failure that `watch` prints at its end."""
-    if notice.key not in (RUN_ENDING_KEY, LOST_POD_KEY):
-        return notice
-    text = notice.headline if notice.key == RUN_ENDING_KEY else notice.what
-    return notice.model_copy(update={"what": text, "commands": (), "remedies": ()})
-
-
-def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy: Remedy) -> Insight:
-    return Insight(
-        level=Level.WARNING,
-        key=key,
-        what=f"{headline}: {printable(step.argo_message, 200) or 'no message'}",
-        since=get_time(step.argo_node, "finishedAt"),
-        headline=headline,
-        impact=impact,
-        remedies=(remedy,),
-    )
-
-
-def _queued_run_mutex_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield a notice that names the mutex's holder if the next run is waiting for the mutex."""
-    run = situation.active_run
-    if run and run.phase == "Pending" and run.mutex_holder:
+def _pending_run_notices(run: Run) -> Iterator[Insight]:
+    if run.mutex_holder:
         yield _mutex_notice(run.mutex_holder, f"run {run.name} waits for it")
+    elif run.blocked_reason:
+        yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
 
 
 def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
@@ -235,3 +169,60 @@ def _mutex_notice(holder: str, effect: str) -> Insight:
     )
     message = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
     return Insight(level=Level.INFO, what=message, details=(message,), remedies=(inspect, stop))
+
+
+def pending_pod_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn if the run has started but its pod cannot, for example because of the image or a lack of Node capacity."""
+    run = situation.active_run
+    if run is None or run.phase == "Pending" or not run.blocked_reason:
+        return
+    yield Insight(
+        level=Level.WARNING,
+        what=f"Run {run.name} is waiting: {run.blocked_reason}",
+        since=run.created_at,
+        headline=f"A pod of run {run.name} cannot start",
+        remedies=(inspection_remedy("check the run's pods", _pods_command("describe", situation, run)),),
+    )
+
+
+def _pods_command(verb: str, situation: Situation, run: Run) -> str:
+    return f"kubectl -n {situation.run_namespace} {verb} pods -l workflows.argoproj.io/workflow={run.name}"
+
+
+def failed_step_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn if the active run's step has failed for good, or waits for Argo to retry it."""
+    run = situation.active_run
+    if run is None or run.shutdown_strategy:  # a stop also ends the pod, but is no accident
+        return
+
+    watch_command = cli_command("watch", situation)
+    if run.failed_step:
+        headline = f"Run {run.name} is ending, because its step {run.failed_step.name} has failed"
+        impact = "It permits no further removal. Hooks that are running finish first."
+        wait_remedy = inspection_remedy("wait for the run to end, which shows the next command", watch_command)
+        yield _step_warning(RUN_ENDING_KEY, run.failed_step, headline, impact, wait_remedy)
+    elif run.step_with_lost_pod and not run.is_suspended_in_argo:
+        headline = f"Run {run.name} has lost the pod of its step {run.step_with_lost_pod.name}"
+        impact = "Nothing monitors the cluster until Argo starts another pod."
+        wait_remedy = inspection_remedy("wait for Argo to retry the step, which can take 20 minutes", watch_command)
+        yield _step_warning(LOST_POD_KEY, run.step_with_lost_pod, headline, impact, wait_remedy)
+
+
+def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy: Remedy) -> Insight:
+    return Insight(
+        level=Level.WARNING,
+        key=key,
+        what=f"{headline}: {printable(step.argo_message, 200) or 'no message'}",
+        since=get_time(step.argo_node, "finishedAt"),
+        headline=headline,
+        impact=impact,
+        remedies=(remedy,),
+    )
+
+
+def adapt_notice_for_watch(notice: Insight) -> Insight:
+    """Return the notice without the advice to run `watch`, and without the failure that `watch` prints at its end."""
+    if notice.key not in (RUN_ENDING_KEY, LOST_POD_KEY):
+        return notice
+    text = notice.headline if notice.key == RUN_ENDING_KEY else notice.what
+    return notice.model_copy(update={"what": text, "commands": (), "remedies": ()})

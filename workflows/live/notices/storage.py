@@ -26,8 +26,7 @@ from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.situation import Situation
 
-MAX_LISTED_SHORTAGES = 5
-"""The number of objects that are named for one storage system."""
+MAX_LISTED_SHORTAGES = 5  # for one storage system
 
 
 def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
@@ -113,7 +112,6 @@ def _volume_outcomes(
     """
     from guards.probes.context import ProbeTools
     from guards.probes.prober import Prober
-    from workflows.live.checks import make_secret_reader
 
     poll = situation.poll
     is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in parse_probes(poll.parameters.preconditions)

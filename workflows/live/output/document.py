@@ -8,13 +8,8 @@ from datetime import datetime
 
 from pydantic import Field
 
-from guards.core.gate.machines.accounting import gate_of
 from guards.core.request_record import Origin
-from guards.kube.fields import get_label
 from guards.parameters import Scope
-from guards.probes.bare_metal.hosts import INVENTORY_READERS
-from guards.shared.admission import SCALE_DOWN_STEP_LABEL
-from guards.shared.storage import parse_storage
 from workflows.live.base_document import Document
 from workflows.live.insight import Insight
 from workflows.live.output.gate_status import GateStatus
@@ -24,9 +19,6 @@ from workflows.live.progress import (
     Source,
 )
 from workflows.live.run import SuspendedFor
-from workflows.live.situation import Situation
-from workflows.manifests.admission.protection import BUDGET_LABEL
-from workflows.safeguards import find_disabled_safeguards
 
 
 class Safeguards(Document):
@@ -36,27 +28,6 @@ class Safeguards(Document):
     """The keys of rollout.yaml that `install` turns on, and that are off. In watch mode, only `enforce`."""
     storage: tuple[str, ...] = ()
     """The `storage` entries, such as `rook (disks wiped)`."""
-
-
-def summarize_safeguards(situation: Situation) -> Safeguards | None:
-    """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
-    installed = situation.mode.installed_parameters
-    if installed is None:
-        return None
-
-    # The level of `protect` is read from the labels that it puts on the RolloutPermit. Without one, it is unknown.
-    permit = dict(gate_of(situation.poll.snapshot).raw_object)
-    disabled_keys = find_disabled_safeguards(
-        installed,
-        is_protected=get_label(permit, BUDGET_LABEL) is not None,
-        is_strict=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
-        tries_hooks=situation.mode.has_hook_trials,
-        can_check_hosts=any(
-            pool.infrastructure_provider in INVENTORY_READERS for pool in situation.poll.snapshot.pools
-        ),
-    )
-    storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
-    return Safeguards(off=disabled_keys, storage=tuple(storage))
 
 
 class RunStatus(Document):

@@ -106,8 +106,6 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     if situation.policy_test_result is None:
         return None
     pool_plans = plan(poll) if is_gate_active(poll.snapshot) else ()
-    overrides = active_overrides(poll.snapshot)
-    records = known_open_replacements(situation)
 
     state = situation.policy_test_result.state
     reason = situation.policy_test_result.failure_reason
@@ -120,8 +118,8 @@ def build_gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
         reason=reason,
         ungated=tuple(_ungated_pool(gap) for gap in situation.gate_gaps),
         pending=tuple(_next_removal(poll, pool_plan) for pool_plan in pool_plans),
-        overrides=tuple(_override_status(override) for override in overrides),
-        replacements=tuple(_replacement_status(record) for record in records),
+        overrides=tuple(_override_status(override) for override in active_overrides(poll.snapshot)),
+        replacements=tuple(_replacement_status(record) for record in known_open_replacements(situation)),
     )
 
 

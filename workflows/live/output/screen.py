@@ -13,7 +13,7 @@ from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
-from workflows.live.output.document import MachineStatus, PoolStatus, RunStatus, Status
+from workflows.live.output.document import MachineStatus, RunStatus, Status
 from workflows.live.output.gate_status import GateStatus
 from workflows.live.progress import STEADY_PHASES, Phase
 from workflows.live.run import SuspendedFor
@@ -21,8 +21,7 @@ from workflows.safeguards import format_disabled_safeguards
 from workflows.terminal.layout import format_table_rows, wrap_text
 from workflows.terminal.program import with_invoked_name
 
-StyledLine = tuple[str, str]
-"""A line, and its style on a terminal."""
+StyledLine = tuple[str, str]  # a line, and its style on a terminal
 
 _PLAIN_STYLE = ""
 _BLANK_LINE: StyledLine = ("", _PLAIN_STYLE)
@@ -30,18 +29,12 @@ _MAX_MESSAGE_CHARS = 1_000
 _MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
 
 COMMAND_STYLE = "cyan"
-"""The terminal style of a command line."""
-MAX_QUEUED_ROWS = 3
-"""Maximum number of not-yet-started machines that `status` lists; the rest are only counted."""
+MAX_QUEUED_ROWS = 3  # the machines still to be replaced that are listed; the rest are only counted
 LEVEL_MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", _PLAIN_STYLE)}
-"""The symbol and the terminal style of each notice level."""
 
 
 def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator[StyledLine]:
-    """Yield the status lines, wrapped to `width` except for commands, which must stay copyable.
-
-    `wide` lists every machine.
-    """
+    """Yield the status lines, wrapped to `width` except for commands, which must stay copyable."""
     for text, style in _header(status):
         yield from _styled(wrap_text(text, width), style)
     yield from _pool_table(status, width)
@@ -50,10 +43,6 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     for notice in status.insights:
         yield _BLANK_LINE
         yield from render_notice(notice, status.looked_at, width)
-
-
-def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
-    return [(line, style) for line in lines]
 
 
 def _header(status: Status) -> Iterator[StyledLine]:
@@ -91,8 +80,7 @@ def _gate_label(gate: GateStatus) -> str:
 
 
 def _run_line(run: RunStatus, now: datetime) -> str:
-    has_ended = run.exit is not None
-    if has_ended:
+    if run.exit is not None:
         ago = format_rough_duration(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
 
@@ -138,20 +126,16 @@ def _pool_table(status: Status, width: int) -> Iterator[StyledLine]:
     gate_states = {(removal.kind, removal.pool): removal.state.value for removal in pending}
     rows: list[tuple[str, ...]] = [("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")]
     for pool in status.pools:
-        gate_state = gate_states.get((pool.kind, pool.name), "")
-        rows.append((*_pool_row(pool), gate_state))
+        ready = f"{pool.ready}/{pool.replicas}"
+        updated = f"{pool.updated}/{pool.replicas}"
+        down = f"{pool.down} ({pool.allowed} allowed)"
+        rows.append((pool.name, ready, updated, str(pool.deleting), down, gate_states.get((pool.kind, pool.name), "")))
     styles = ["yellow" if pool.down else _PLAIN_STYLE for pool in status.pools]
     yield from _table(rows, styles, width)
 
 
-def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
-    ready = f"{pool.ready}/{pool.replicas}"
-    updated = f"{pool.updated}/{pool.replicas}"
-    return pool.name, ready, updated, str(pool.deleting), f"{pool.down} ({pool.allowed} allowed)"
-
-
 def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLine]:
-    """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
+    """Yield a row for each machine in transition and the next few to be replaced, or with `wide` for every machine."""
     in_transition = [machine for machine in status.machines if machine.phase not in STEADY_PHASES]
     outdated = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
     done = [machine for machine in status.machines if machine.phase is Phase.DONE]
@@ -201,6 +185,10 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
     yield _BLANK_LINE
     for lines, style in zip(format_table_rows(rows, width), ["bold", *styles], strict=True):
         yield from _styled(lines, style)
+
+
+def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
+    return [(line, style) for line in lines]
 
 
 def render_notice(notice: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:

@@ -11,18 +11,23 @@ from dataclasses import replace
 
 from guards.core.explain.certificates import find_held_rotation
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
+from guards.kube.fields import get_label
+from guards.probes.bare_metal.hosts import INVENTORY_READERS
+from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
+from guards.shared.storage import parse_storage
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.live.next_run import cli_command
 from workflows.live.notices.collect import collect_notices
-from workflows.live.output.document import MachineStatus, PoolStatus, RunStatus, Status, TimeLeft, summarize_safeguards
+from workflows.live.output.document import MachineStatus, PoolStatus, RunStatus, Safeguards, Status, TimeLeft
 from workflows.live.output.gate_status import build_gate_status
 from workflows.live.progress import (
     STEADY_PHASES,
@@ -36,9 +41,10 @@ from workflows.live.progress import (
 from workflows.live.replacements import describe_machine_state
 from workflows.live.run import Run
 from workflows.live.situation import LeaseHolder, Situation
+from workflows.manifests.admission.protection import BUDGET_LABEL
+from workflows.safeguards import find_disabled_safeguards
 
-MAX_SUMMARY_LENGTH = 300
-"""The maximum length, in characters, of a run's status message in `status` and `runs`."""
+MAX_SUMMARY_LENGTH = 300  # of a run's status message in `status` and `runs`
 
 
 def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -> Status:
@@ -83,10 +89,7 @@ def _old_and_target_versions(snapshot: Snapshot) -> tuple[tuple[str, ...], tuple
 
 
 def _sorted_machines(poll: Poll) -> Iterable[Machine]:
-    """Return the polled machines in the order in which `status` lists them.
-
-    In enforce mode, the outdated machines come last, in the order in which they will be replaced.
-    """
+    """Return the machines. In enforce mode the outdated ones come last, in the order in which they will be replaced."""
     outdated: list[Machine] = []
     if poll.snapshot.gate:
         for pool in pools_in_order(poll):
@@ -147,6 +150,27 @@ def _machine_status(situation: Situation, machine: Machine) -> MachineStatus:
     )
 
 
+def summarize_safeguards(situation: Situation) -> Safeguards | None:
+    """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
+    installed = situation.mode.installed_parameters
+    if installed is None:
+        return None
+
+    # The level of `protect` is read from the labels that it puts on the RolloutPermit. Without one, it is unknown.
+    permit = dict(gate_of(situation.poll.snapshot).raw_object)
+    disabled_keys = find_disabled_safeguards(
+        installed,
+        is_protected=get_label(permit, BUDGET_LABEL) is not None,
+        is_strict=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
+        tries_hooks=situation.mode.has_hook_trials,
+        can_check_hosts=any(
+            pool.infrastructure_provider in INVENTORY_READERS for pool in situation.poll.snapshot.pools
+        ),
+    )
+    storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
+    return Safeguards(off=disabled_keys, storage=tuple(storage))
+
+
 def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None = None) -> RunStatus:
     """Build the part of the `status` output that describes one run."""
     result = run.result
@@ -191,8 +215,7 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
 
 def summarize_result(result: Result) -> str:
     """Shorten a run's status message. A long one loses its advice, which `explain` shows."""
-    # The message of a stop lists the steps that were left undone. They may have been done since, so they are
-    # omitted.
+    # The message of a stop lists the steps that were left undone. They may have been done since, so they are omitted.
     if result.is_stop:
         summary = sentences.format_failure([cause.brief for cause in result.causes])
     elif len(result.reason) > MAX_SUMMARY_LENGTH and result.causes:

@@ -16,10 +16,8 @@ from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.ports import Object
 from guards.shared.values import MachineDeletion, Reference
 
-Path = tuple[str, ...]
-"""The keys that lead to a field of an API object, such as `("spec", "version")`."""
-Release = tuple[int, int, int]
-"""A provider's version as (major, minor, patch)."""
+Path = tuple[str, ...]  # the keys that lead to a field, such as `("spec", "version")`
+Release = tuple[int, int, int]  # major, minor, patch
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,10 +28,8 @@ class AnnotationGate:
     by rejecting that write.
     """
 
-    releases: tuple[Release, Release]
-    """The range of provider releases that are known to set the annotation first. The upper bound is exclusive."""
-    newest_release: Release
-    """The newest published release in that range. A later patch is gated too, but reported as not checked."""
+    releases: tuple[Release, Release]  # those known to set the annotation first; the upper bound is exclusive
+    newest_release: Release  # in that range; a later patch is gated too, but reported as not checked
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,10 +40,8 @@ class DeleteGate:
     this class for a provider that works in the opposite order: a rejected DELETE would leave the machine outside etcd.
     """
 
-    hook: str
-    """The annotation key of the provider's pre-terminate hook on a Machine."""
-    service_account: str
-    """The NAMESPACE/NAME of the provider's ServiceAccount in a default installation."""
+    hook: str  # the annotation key of the provider's pre-terminate hook on a Machine
+    service_account: str  # the provider's, as NAMESPACE/NAME, in a default installation
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,31 +52,17 @@ class ControlPlaneState:
     """
 
     version: str
-    infrastructure: Reference
-    """The infrastructure template of the control plane's machines."""
+    infrastructure: Reference  # the template of the control plane's machines
     etcd_healthy: bool = False
-    health_problems: tuple[str, ...] = ()
-    """A message for each health condition of the control plane that reports a problem."""
-    blocked_reason: str = ""
-    """The reason that the control-plane provider gives for being unable to create or remove a Machine.
-
-    Empty if it gives none.
-    """
-    config: Fingerprints | None = None
-    """The bootstrap configuration that the control plane's Machines should have, as field hashes.
-
-    None if this provider's adapter does not compare configurations.
-    """
-    config_hash: str = ""
-    """A hash of the bootstrap configuration, without the fields that outdate no machine. It varies by API version."""
+    health_problems: tuple[str, ...] = ()  # one message for each health condition that reports a problem
+    blocked_reason: str = ""  # why the provider says that it cannot create or remove a Machine
+    config: Fingerprints | None = None  # the wanted bootstrap configuration; None if the adapter does not compare it
+    config_hash: str = ""  # of the bootstrap configuration's fields that outdate a machine; varies by API version
     rollout_after: datetime | None = None
-    stale_reason: str = ""
-    """The reason why the control plane's conditions may not reflect its current spec yet. Empty if they do."""
-    rolling_out: bool = False
-    """Whether the provider reports machines that are not up to date."""
+    stale_reason: str = ""  # why the conditions may not reflect the current spec yet
+    rolling_out: bool = False  # the provider reports machines that are not up to date
     external_etcd: bool = False
-    rotates_before: timedelta = timedelta(0)
-    """How long before its certificates expire the provider replaces a machine. Zero if it does not."""
+    rotates_before: timedelta = timedelta(0)  # how long before its certificates expire a machine is replaced, or 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,18 +76,12 @@ class ControlPlaneMachine:
     has_node: bool = False
     failure_domain: str = ""
     annotation_keys: frozenset[str] = frozenset()
-    """The keys of the Machine's annotations."""
-    conditions: Mapping[str, Condition] = field(default_factory=dict)
-    """The v1beta2 conditions by type."""
-    source_template: Reference | None = None
-    """The template that the Machine's infrastructure machine was cloned from. None if unknown."""
-    config_hashes: Fingerprints | None = None
-    """The hashes of the fields in the Machine's bootstrap configuration. None if unknown."""
+    conditions: Mapping[str, Condition] = field(default_factory=dict)  # the v1beta2 conditions by type
+    source_template: Reference | None = None  # what its infrastructure machine was cloned from; None if unknown
+    config_hashes: Fingerprints | None = None  # of its bootstrap configuration; None if unknown
     deleting_since: datetime | None = None
-    pre_terminate_since: datetime | None = None
-    """The time at which the Machine's deletion reached the pre-terminate hooks, if Cluster API records it."""
+    pre_terminate_since: datetime | None = None  # when its deletion reached those hooks, if Cluster API records it
     has_drain_timeout: bool = False
-    """Whether the Machine has a drain timeout."""
 
     def condition(self, condition_type: str) -> Condition:
         """Return the condition of this type. A missing one has the status Unknown."""
@@ -129,48 +103,33 @@ class ControlPlane:
     name: str
     state: ControlPlaneState
     machines: Sequence[ControlPlaneMachine]
-    now: datetime
-    """The time of the poll on the API server's clock."""
+    now: datetime  # on the API server's clock
     failure_domains: Sequence[str] = ()
-    paused_object_name: str = ""
-    """The paused object as `Kind name`: the control plane or its Cluster. Empty if neither is paused."""
+    paused_object_name: str = ""  # `Kind name` of the control plane or its Cluster, if either is paused
     machine_events: Mapping[str, MachineEvent] | None = None
-    """For each Machine, by name, the Kubernetes Event in which the provider explains why that Machine is waiting.
-
-    None if Events cannot be read. `Adapter.explaining_event` determines which Event is used.
-    """
+    """By Machine name, the Event that `Adapter.explaining_event` selects. None if Events cannot be read."""
 
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
     """A prediction of which Machines the control-plane provider will replace, and in which order."""
 
-    outdated: Mapping[str, tuple[str, ...]]
-    """Maps each Machine's name to the reasons why the control-plane provider will replace it."""
-    notes: tuple[str, ...] = ()
-    """Informational messages for the log."""
-    unknown: tuple[str, ...] = ()
-    """The reasons why `outdated` may be incomplete or wrong."""
-    removal_order: tuple[str, ...] = ()
-    """The names of the Machines in the order in which the provider removes them. Empty if it is not predicted."""
-    expendable: tuple[str, ...] | None = None
-    """The names of the Machines that etcd can safely lose. None if the adapter does not determine them."""
-    deletions: tuple[MachineDeletion, ...] = ()
-    """For each Machine, how far its deletion has come and whether deleting it is safe, if the adapter knows."""
-    ungated: str = ""
-    """The reason why the gate cannot hold this control plane's removals. Empty if it can."""
+    outdated: Mapping[str, tuple[str, ...]]  # by Machine name, why the provider will replace it
+    notes: tuple[str, ...] = ()  # for the log
+    unknown: tuple[str, ...] = ()  # why `outdated` may be incomplete or wrong
+    removal_order: tuple[str, ...] = ()  # Machine names; empty if the order is not predicted
+    expendable: tuple[str, ...] | None = None  # the Machines that etcd can safely lose; None if not determined
+    deletions: tuple[MachineDeletion, ...] = ()  # how far each Machine's deletion has come, and whether it is safe
+    ungated: str = ""  # why the gate cannot hold this control plane's removals
 
 
 @dataclass(frozen=True, kw_only=True)
 class Adapter(ABC):
     """The base class of adapters, each of which reads one control-plane kind at one API version."""
 
-    provider: str
-    """The adapter's `controlPlaneProvider` value in rollout.yaml. Several API versions may share one."""
-    kind: Kind
-    """The control-plane kind, with exactly one API version."""
-    bootstrap: Kind
-    """The kind of a Machine's bootstrap configuration, such as TalosConfig."""
+    provider: str  # its `controlPlaneProvider` in rollout.yaml; several API versions may share one
+    kind: Kind  # of the control plane, with exactly one API version
+    bootstrap: Kind  # of a Machine's bootstrap configuration, such as TalosConfig
     bootstrap_template: Kind
     compares_origins: bool
     """Whether the adapter finds outdated machines by comparing their template and bootstrap config with the spec.
@@ -182,36 +141,16 @@ class Adapter(ABC):
     infrastructure_path: Path
     version_path: Path = ("spec", "version")
     replicas_path: Path = ("spec", "replicas")
-    config_path: Path
-    """The path of the machines' bootstrap configuration. A change to it replaces them."""
-    rollout_after_path: Path = ()
-    """The path of the time before which machines count as outdated. Empty if the provider has no such field."""
-    immutable: tuple[Path, ...] = ()
-    """Fields whose change the provider's webhook rejects."""
-    immutable_bootstrap: bool = False
-    """Whether a webhook rejects changes to this provider's bootstrap config templates."""
-    image: str
-    """The name of the provider's controller image, without registry, path and tag."""
-    gate: AnnotationGate | DeleteGate | None
-    """The API request that the admission policy blocks to stop this provider from removing a Machine.
-
-    It is either setting the etcd-leaving annotation or deleting the Machine. None if the policy cannot stop this
-    provider.
-    """
-    remediable: bool
-    """Whether a run may remediate this provider's stuck machines, by rebooting or deleting them.
-
-    Remediation works only for machines that have the Talos API.
-    """
-    remediates_itself: bool = False
-    """Whether the provider deletes Machines that fail a MachineHealthCheck. The gate admits those deletes."""
-    event: str
-    """The prefix of the names under which the EventSource publishes changes to control planes of this kind."""
-    labelled: bool = True
-    """True if the Argo Events Sensor reads the Cluster's name from the control plane's cluster-name label.
-
-    False if it reads the name from the control plane's owner reference.
-    """
+    config_path: Path  # of the machines' bootstrap configuration; a change to it replaces them
+    rollout_after_path: Path = ()  # of the time before which machines count as outdated, if there is such a field
+    immutable: tuple[Path, ...] = ()  # the fields whose change the provider's webhook rejects
+    immutable_bootstrap: bool = False  # a webhook rejects changes to the bootstrap config templates
+    image: str  # the name of the provider's controller image, without registry, path and tag
+    gate: AnnotationGate | DeleteGate | None  # how the admission policy stops a removal; None if it cannot
+    remediable: bool  # whether a run may reboot or delete stuck machines, which needs the Talos API
+    remediates_itself: bool = False  # it deletes Machines that fail a MachineHealthCheck, which the gate admits
+    event: str  # the prefix of the names under which the EventSource publishes changes to this kind
+    labelled: bool = True  # the Sensor reads the Cluster's name from the cluster-name label, not the owner reference
 
     @property
     def version(self) -> str:
@@ -219,10 +158,7 @@ class Adapter(ABC):
 
     @property
     def template(self) -> Kind:
-        """Return the template kind from which a ClusterClass creates the control plane.
-
-        Such a template has the control plane's fields nested under `spec.template`.
-        """
+        """The kind from which a ClusterClass creates the control plane. It nests the fields under `spec.template`."""
         name = f"{self.kind.name}Template"
         return Kind(name, self.kind.group, pluralize_kind(name), self.kind.versions)
 
@@ -245,10 +181,7 @@ class Adapter(ABC):
         return self.kinds
 
     def explaining_event(self, machine: ControlPlaneMachine) -> str:
-        """Return the `reason` of the Kubernetes Event that `assess` needs to explain this Machine's state.
-
-        Empty if it needs no Event.
-        """
+        """Return the `reason` of the Event that `assess` needs to explain this Machine's state, or ""."""
         return ""
 
     @abstractmethod

@@ -55,8 +55,7 @@ _MACHINE_HEALTH = (
     "EtcdPodHealthy",
     _ETCD_MEMBER_HEALTHY,
 )
-_MIN_REMAINING_MACHINES = 2
-"""The quorum of three members, which is the smallest etcd cluster that survives the loss of one."""
+_MIN_REMAINING_MACHINES = 2  # the quorum of three members, the smallest etcd cluster that survives the loss of one
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,6 +103,35 @@ class KubeadmAdapter(Adapter):
         )
 
 
+KUBEADM = KubeadmAdapter(
+    provider="kubeadm",
+    kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
+    bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
+    bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP_GROUP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),
+    compares_origins=False,  # the UpToDate condition shows which Machines are outdated
+    strategy_path=("spec", "rollout", "strategy"),
+    infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),
+    rollout_after_path=("spec", "rollout", "after"),
+    config_path=_CONFIG_PATH,
+    image="kubeadm-control-plane-controller",
+    gate=DeleteGate(
+        hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",
+        service_account="capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
+    ),
+    remediable=False,
+    remediates_itself=True,
+    event="kcp",
+    labelled=False,
+)
+KUBEADM_V1BETA1 = replace(
+    KUBEADM,
+    kind=replace(KUBEADM.kind, versions=("v1beta1",)),
+    strategy_path=("spec", "rolloutStrategy"),
+    infrastructure_path=("spec", "machineTemplate", "infrastructureRef"),
+    rollout_after_path=("spec", "rolloutAfter"),
+)
+
+
 def _health_problems(conditions: Mapping[str, Condition]) -> Iterator[str]:
     for name, condition in conditions.items():
         if condition.is_present and condition.status is not Ready.TRUE:
@@ -141,40 +169,8 @@ def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
-KUBEADM = KubeadmAdapter(
-    provider="kubeadm",
-    kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
-    bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
-    bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP_GROUP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),
-    compares_origins=False,  # the UpToDate condition shows which Machines are outdated
-    strategy_path=("spec", "rollout", "strategy"),
-    infrastructure_path=("spec", "machineTemplate", "spec", "infrastructureRef"),
-    rollout_after_path=("spec", "rollout", "after"),
-    config_path=_CONFIG_PATH,
-    image="kubeadm-control-plane-controller",
-    gate=DeleteGate(
-        hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",
-        service_account="capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
-    ),
-    remediable=False,  # a run does not reboot or delete its stuck machines
-    remediates_itself=True,  # KCP deletes the Machines that fail a MachineHealthCheck
-    event="kcp",  # the prefix of its event names in the EventSource
-    labelled=False,  # the Sensor does not read the Cluster's name from a label
-)
-KUBEADM_V1BETA1 = replace(
-    KUBEADM,
-    kind=replace(KUBEADM.kind, versions=("v1beta1",)),
-    strategy_path=("spec", "rolloutStrategy"),
-    infrastructure_path=("spec", "machineTemplate", "infrastructureRef"),
-    rollout_after_path=("spec", "rolloutAfter"),
-)
-
-
 def _predict_removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
-    """Yield the Machine names in KCP's removal order.
-
-    Only the first is certain: replacements resize the failure domains.
-    """
+    """Yield the Machine names in KCP's removal order. Only the first is certain: replacements resize the domains."""
     remaining = [machine for machine in control_plane.machines if not machine.deleting]
     remaining.sort(key=lambda machine: (machine.created_at, machine.name))
     while remaining:

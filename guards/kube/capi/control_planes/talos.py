@@ -69,6 +69,23 @@ class TalosAdapter(Adapter):
         return Assessment(outdated, notes=(note,), unknown=(why_unknown,))
 
 
+TALOS = TalosAdapter(
+    provider="talos",
+    kind=TALOS_CONTROL_PLANE,
+    bootstrap=TALOS_CONFIG,
+    bootstrap_template=TALOS_CONFIG_TEMPLATE,
+    compares_origins=True,
+    strategy_path=("spec", "rolloutStrategy"),
+    infrastructure_path=("spec", "infrastructureTemplate"),
+    config_path=CONFIG_PATH,
+    immutable_bootstrap=True,
+    image="cluster-api-control-plane-talos-controller",
+    gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0)), newest_release=(0, 5, 14)),
+    remediable=True,
+    event="tcp",
+)
+
+
 def _is_etcd_healthy(control_plane: Object) -> bool:
     """Return whether etcd's health is reported, and is True under each name that the condition has."""
     statuses = set()
@@ -80,10 +97,9 @@ def _is_etcd_healthy(control_plane: Object) -> bool:
 
 
 def _health_problems(control_plane: Object) -> Iterator[str]:
-    """Yield a message if the control plane's EtcdClusterHealthy or ControlPlaneComponentsHealthy condition is False.
+    """Yield a message for each health condition that is False. They must recover before the rollout is complete.
 
-    Both must recover before the rollout is complete. Unhealthy etcd also makes the provider stop the rollout. The names
-    are also tried with the suffix "Condition".
+    Unhealthy etcd also makes the provider stop the rollout.
     """
     for condition_type in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (condition_type, f"{condition_type}Condition"):
@@ -106,11 +122,7 @@ def _why_outdated(machine: ControlPlaneMachine, desired: ControlPlaneState) -> I
 
 
 def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
-    """Return the config fields that are empty in the control plane and absent in a TalosConfig, or vice versa.
-
-    For example, one has `configPatches: []` and the other omits the key. The Talos provider treats that as a config
-    change, while this tool treats the two as equal.
-    """
+    """Return the config fields that are empty in the control plane and absent in a TalosConfig, or vice versa."""
     desired = control_plane.state.config
     if desired is None:
         return ""
@@ -120,20 +132,3 @@ def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:
         if not machine.deleting and machine.config_hashes is not None:
             paths |= find_empty_field_mismatches(machine.config_hashes, desired)
     return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
-
-
-TALOS = TalosAdapter(
-    provider="talos",
-    kind=TALOS_CONTROL_PLANE,
-    bootstrap=TALOS_CONFIG,
-    bootstrap_template=TALOS_CONFIG_TEMPLATE,
-    compares_origins=True,
-    strategy_path=("spec", "rolloutStrategy"),
-    infrastructure_path=("spec", "infrastructureTemplate"),
-    config_path=CONFIG_PATH,
-    immutable_bootstrap=True,
-    image="cluster-api-control-plane-talos-controller",
-    gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0)), newest_release=(0, 5, 14)),
-    remediable=True,
-    event="tcp",
-)

@@ -26,21 +26,11 @@ _HOOK_REASON = "WaitingForPreTerminateHook"
 _DRAIN_REASONS = ("DrainingNode", "WaitingForVolumeDetach")
 
 _MAX_HOOK_DURATION = timedelta(minutes=3)
-"""The time within which the provider should remove its etcd pre-terminate hook from a Machine.
-
-This covers the 2 minutes that the provider needs, plus one retry. The provider takes longer if it waits to protect etcd
-quorum.
-"""
+"""The 2 minutes that the provider needs to release its hook, plus one retry. A wait for etcd's quorum takes longer."""
 _MAX_DELETION_DURATION = timedelta(minutes=15)
-"""The expected maximum duration of a Machine's whole deletion.
-
-It is used if Cluster API does not record when the deletion reached the pre-terminate hook.
-"""
+"""The limit for the whole deletion, if Cluster API does not record when it reached the pre-terminate hook."""
 _MAX_EVENT_AGE = timedelta(minutes=36)
-"""How long after a Kubernetes Event was last written the problem that it reports is assumed to persist.
-
-This must exceed 30 minutes, because a recurring Event is rewritten only that often.
-"""
+"""How long an Event's problem is assumed to persist. A recurring Event is rewritten only every 30 minutes."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -62,19 +52,6 @@ class TalosCommunityAdapter(TalosAdapter):
 
     def explaining_event(self, machine: ControlPlaneMachine) -> str:
         return "EtcdQuorumAtRisk" if _is_at_hook(machine) else ""
-
-
-def _why_ungated(control_plane: ControlPlane) -> str:
-    """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
-    remaining = [machine for machine in control_plane.machines if not machine.deleting]
-    unhooked = [machine.name for machine in remaining if CLEANUP_HOOK not in machine.annotation_keys]
-    if not unhooked:
-        return ""
-    return (
-        f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd "
-        "member before the gate can hold it; run the provider at v0.9, "
-        "or at v0.8 with --enable-machine-pre-terminate-hook"
-    )
 
 
 def _v1beta1(kind: Kind) -> Kind:
@@ -99,6 +76,19 @@ TALOS_COMMUNITY = TalosCommunityAdapter(
     remediates_itself=True,  # releases after v0.9 do
     event=TALOS.event,
 )
+
+
+def _why_ungated(control_plane: ControlPlane) -> str:
+    """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
+    remaining = [machine for machine in control_plane.machines if not machine.deleting]
+    unhooked = [machine.name for machine in remaining if CLEANUP_HOOK not in machine.annotation_keys]
+    if not unhooked:
+        return ""
+    return (
+        f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd "
+        "member before the gate can hold it; run the provider at v0.9, "
+        "or at v0.8 with --enable-machine-pre-terminate-hook"
+    )
 
 
 def _assess_deletion(machine: ControlPlaneMachine, control_plane: ControlPlane) -> MachineDeletion:

@@ -1,22 +1,62 @@
-"""The background reads of a simulated step. Events of the simulator take the place of a pod's threads.
+"""What takes the place of a pod's output and threads in a simulated run.
+
+A journal keeps in memory what a real pod prints or writes to files.
 
 In a real pod, threads evaluate the health checks and read the workloads, and each poll takes their latest results.
 Threads cannot follow simulated time, so the same monitors are driven by repeating events here. `pod` is the step's node
 in the simulated Workflow, and the events stop when it ends.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from datetime import datetime
 from functools import partial
+from io import StringIO
 
 from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome, CheckState
+from guards.core.history import Event
 from guards.core.readings import CHECK_INTERVAL
+from guards.core.verdict import Finding
 from guards.kube.ports import Object
+from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode_checks
+from guards.shared.messages.text import printable
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import WorkloadMonitor
+from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.surroundings import SimulatedEnvironment
+
+
+class OutputJournal(Journal):
+    """A journal that keeps a pod's output parameters, and prints nothing."""
+
+    def __init__(self) -> None:
+        super().__init__(StringIO())
+        self.output_parameters: dict[str, str] = {}
+
+    def write_outputs(self, values: Mapping[str, str]) -> None:
+        self.output_parameters.update(values)
+
+
+class TranscriptJournal(Journal):
+    """A journal that appends a step's log to the lines of the whole run."""
+
+    def __init__(self, start: datetime, lines: list[Line], step: str) -> None:
+        super().__init__()
+        self.run_started_at = start
+        self.lines = lines
+        self.step_name = step
+
+    @property
+    def latest_findings(self) -> list[Finding]:
+        """The findings that the step reported most recently. They explain why a run is held."""
+        return [line for line in self._previous_lines if isinstance(line, Finding)]
+
+    def _emit(self, now: datetime, text: str, event: Event | None) -> None:
+        elapsed = int((now - self.run_started_at).total_seconds())
+        line = Line(at=now, elapsed=elapsed, step=self.step_name, text=printable(text, LINE_LIMIT), event=event)
+        self.lines.append(line)
 
 
 def start_check_monitor(surroundings: SimulatedEnvironment, parameters: Parameters, pod: Object) -> CheckMonitor:
