@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from workflows.site import Site
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -76,3 +78,16 @@ def test_paths_in_architecture_page_exist() -> None:
     named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
     assert len(named) > 20
     assert [path for path in named if not (ROOT / path).exists()] == []
+
+
+@pytest.mark.thorough
+def test_keys_of_the_optional_parts_in_architecture_page_exist() -> None:
+    section = (ROOT / "docs/design/architecture.md").read_text().partition("## Optional parts")[2].partition("## ")[0]
+    keys = re.findall(r"`([\w.]+)`", " ".join(re.findall(r"^\| [^|]+", section, re.MULTILINE)))
+    schema = Site.model_json_schema()
+    assert len(keys) > 10
+    for key in keys:
+        top, _, nested = key.partition(".")
+        field = schema["properties"][top]
+        if nested:
+            assert nested in schema["$defs"][field["$ref"].rpartition("/")[2]]["properties"]
