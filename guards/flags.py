@@ -91,12 +91,12 @@ def _read_step_parameters(arguments: Mapping[str, Any], environment: Mapping[str
         case "submit":
             return read_submit_parameters(_file_values(arguments))
         case "verdict":
-            return validate_parameters(_file_values(arguments), VerdictParameters, VERDICT_SPECS)
+            return _validate_parameters(_file_values(arguments), VerdictParameters, VERDICT_SPECS)
         case "round":
-            return validate_parameters(_file_values(arguments), RoundParameters, ROUND_SPECS)
+            return _validate_parameters(_file_values(arguments), RoundParameters, ROUND_SPECS)
         case "backstop":
             values = _all_values(arguments, environment, BACKSTOP_SPECS)
-            return validate_parameters(values, BackstopParameters, BACKSTOP_SPECS)
+            return _validate_parameters(values, BackstopParameters, BACKSTOP_SPECS)
         case _:
             return read_parameters(_all_values(arguments, environment, KNOBS))
 
@@ -117,10 +117,10 @@ def _all_values(
 
 
 def _file_values(arguments: Mapping[str, Any]) -> dict[str, str]:
-    return read_parameter_file(Path(arguments["file"])) if arguments["file"] else {}
+    return _read_parameter_file(Path(arguments["file"])) if arguments["file"] else {}
 
 
-def read_parameter_file(path: Path) -> dict[str, str]:
+def _read_parameter_file(path: Path) -> dict[str, str]:
     """Read the parameter file of an Argo script step: `[{"name": "clusterName", "value": "homelab"}, …]`."""
     try:
         rows = json.loads(path.read_text(encoding="utf-8"))
@@ -187,7 +187,7 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 
     Raise BadInput that lists each invalid parameter with its actual and expected value.
     """
-    return validate_parameters(with_site_defaults(texts), Parameters, KNOBS)
+    return _validate_parameters(with_site_defaults(texts), Parameters, KNOBS)
 
 
 def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
@@ -195,7 +195,7 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     run_arguments = _read_run_arguments(texts)
     run_input_names = {"cluster", "clusters", *(spec.name for spec in USER_PARAMETER_SPECS)}
     step_inputs = {name: value for name, value in texts.items() if name not in run_input_names}
-    return validate_parameters({**step_inputs, "arguments": run_arguments}, SubmitParameters, SUBMIT_SPECS)
+    return _validate_parameters({**step_inputs, "arguments": run_arguments}, SubmitParameters, SUBMIT_SPECS)
 
 
 def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
@@ -255,7 +255,7 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
     return {**texts, **defaults}
 
 
-def validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
+def _validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
     """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release.
 
     The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image, which

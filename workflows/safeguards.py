@@ -69,12 +69,13 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
     """Yield one line for the config file, or one for each group of its clusters if they differ."""
     names_by_keys: dict[tuple[str, ...], list[str]] = {}
     for cluster in site.clusters:
+        template_kinds = {(provider.group, provider.templates) for provider in cluster.infrastructure}
         keys = find_disabled_safeguards(
-            _run_parameters(site, cluster),
+            read_parameters({"clusterName": cluster.name, **site.parameters, **site.own_parameters(cluster)}),
             is_protected=site.protects(cluster),
             is_strict=site.is_strict(cluster),
             tries_hooks=site.try_hooks,
-            can_check_hosts=any((each.group, each.templates) in INVENTORY_READERS for each in cluster.infrastructure),
+            can_check_hosts=not template_kinds.isdisjoint(INVENTORY_READERS),
         )
         if ungated_pools := _find_ungated_pools(site, cluster):
             keys += (f"the gate for {', '.join(ungated_pools)}",)
@@ -86,7 +87,9 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
         line = format_disabled_safeguards(keys)
         if "enforce" in keys:
             line += " (watch mode: there is no gate, and Cluster API replaces machines at its own pace)"
-        yield line if len(names_by_keys) == 1 else f"{join_truncated(names)}: {line}"
+        if len(names_by_keys) > 1:
+            line = f"{join_truncated(names)}: {line}"
+        yield line
 
 
 def _find_ungated_pools(site: Site, cluster: Cluster) -> tuple[str, ...]:
@@ -109,11 +112,6 @@ def describe_safeguard_needs(site: Site) -> Iterator[str]:
 
 
 def _holds_hosts_without_bmc(site: Site, cluster: Cluster) -> bool:
-    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
     waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
     has_chosen = site.reboots_hosts(cluster) or is_waived(waivers, "host-power", "*")
-    return uses_sidero and site.preconditions.hosts and not has_chosen
-
-
-def _run_parameters(site: Site, cluster: Cluster) -> Parameters:
-    return read_parameters({"clusterName": cluster.name, **site.parameters, **site.own_parameters(cluster)})
+    return cluster.uses_sidero and site.preconditions.hosts and not has_chosen

@@ -126,8 +126,11 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
 
 def trigger_object_names(site: Site) -> list[tuple[str, str]]:
     """Return the kind and name of each Sensor and EventSource."""
-    manifests = [manifest for manifest in trigger(site) if manifest["kind"] != "EventBus"]
-    return [(manifest["kind"], manifest["metadata"]["name"]) for manifest in manifests]
+    names = []
+    for manifest in trigger(site):
+        if manifest["kind"] != "EventBus":
+            names.append((manifest["kind"], manifest["metadata"]["name"]))
+    return names
 
 
 def runs_namespace(sensor: Manifest) -> str:
@@ -156,7 +159,6 @@ def _watches_by_source(watched_events: _WatchedEvents) -> dict[str, dict[str, ev
 
 
 def _build_event_source(site: Site, name: str, watches: dict[str, events.ResourceWatch]) -> Manifest:
-    """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # The Sensor misses events that are sent before it subscribes, so the EventSource is in a later sync wave.
         # This only narrows the gap, because Argo CD does not wait for the subscription.
@@ -202,11 +204,13 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
 
     Its sync wave makes Argo CD wait for it before applying the Sensor.
     """
-    # The bus shares wave 0 with the Roles. In an earlier wave, a Degraded bus would fail the sync before the Roles are
-    # applied, and `submit` would not work either.
-    volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
+    volume = None
+    if jetstream.volume_size:
+        volume = events.Persistence(volume_size=jetstream.volume_size)
     jetstream_class = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
+        # The bus shares wave 0 with the Roles. In an earlier wave, a Degraded bus would fail the sync before the Roles
+        # are applied, and `submit` would not work either.
         metadata=build_metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
             jetstream=jetstream_class(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
@@ -260,7 +264,6 @@ def _skip_statement(adapter: Adapter, cluster: str) -> str:
 
 
 def _build_trigger(site: Site, event_name: str, adapter: Adapter) -> events.Trigger:
-    """Return the Sensor's trigger that creates a run's Workflow for one event."""
     arguments = dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE)
     run = build_triggered_run(PLACEHOLDER_VALUE, site.argo.namespace, arguments, site.argo.instance_id)
     return events.Trigger(
@@ -291,17 +294,12 @@ def _trigger_parameters(event_name: str, adapter: Adapter) -> list[events.Trigge
             if "{{" in template:  # the Workflow has the constant ones already
                 parameters.append(_template_parameter(event_name, template, "metadata", section, key))
     for index, argument in enumerate(TRIGGER_ARGUMENTS):
-        destination = f"spec.arguments.parameters.{index}.value"
-        parameters.append(
-            events.TriggerParameter(src=_argument_source(event_name, adapter, argument), dest=destination)
-        )
+        if argument == "clusterName" and not adapter.labelled:
+            source = events.ParameterSource(dependency_name=event_name, data_template=_CLUSTER_FROM_OWNER)
+        else:
+            source = events.ParameterSource(dependency_name=event_name, data_key=ARGUMENT_EVENT_PATHS[argument])
+        parameters.append(events.TriggerParameter(src=source, dest=f"spec.arguments.parameters.{index}.value"))
     return parameters
-
-
-def _argument_source(event_name: str, adapter: Adapter, argument: str) -> events.ParameterSource:
-    if argument == "clusterName" and not adapter.labelled:
-        return events.ParameterSource(dependency_name=event_name, data_template=_CLUSTER_FROM_OWNER)
-    return events.ParameterSource(dependency_name=event_name, data_key=ARGUMENT_EVENT_PATHS[argument])
 
 
 def _template_parameter(event_name: str, template: str, *path: str) -> events.TriggerParameter:

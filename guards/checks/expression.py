@@ -14,7 +14,6 @@ import re
 from collections.abc import Collection, Iterator
 from datetime import datetime
 from functools import lru_cache
-from typing import Any
 
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
@@ -54,9 +53,11 @@ class Expression:
         try:
             self._program = self._environment.compile(text)
         except RuntimeError as error:
+            message = f"not valid CEL: {_error_message(error)}"
             bare_field = _BARE_FIELD.search(str(error))
-            hint = f"; fields start at `object`: write object.{bare_field[1]}" if bare_field else ""
-            raise ValueError(f"not valid CEL: {_error_message(error)}{hint}") from error
+            if bare_field:
+                message += f"; fields start at `object`: write object.{bare_field[1]}"
+            raise ValueError(message) from error
 
         return_type = self._program.return_type()
         if return_type not in (cel.Type.BOOL, cel.Type.DYN):
@@ -124,7 +125,7 @@ def find_compile_error(text: str) -> str | None:
     return None
 
 
-def _value_at(value: Any, path: str) -> Any:
+def _value_at(value: object, path: str) -> object:
     for key in path.split("."):
         value = value.get(key) if isinstance(value, dict) else None
     return value
@@ -135,7 +136,7 @@ def _error_message(error: object) -> str:
     return printable(_STATUS_CODE.sub("", first_line), _MAX_ERROR_CHARS)
 
 
-def _extract_reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
+def _extract_reasons(path: str, value: object, literals: Collection[str]) -> Iterator[str]:
     """Yield the reasons in `value`, which is the content of the field at `path`.
 
     `literals` are the string literals of the expression. Only conditions of these types are reported.
@@ -150,7 +151,7 @@ def _extract_reasons(path: str, value: Any, literals: Collection[str]) -> Iterat
     yield from _unmet_conditions(path, value, literals, _MAX_DEPTH)
 
 
-def _unmet_conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
+def _unmet_conditions(path: str, value: object, literals: Collection[str], depth: int) -> Iterator[str]:
     """Yield the conditions within `value` whose type is in `literals`, and whose status is not True."""
     if isinstance(value, dict) and depth:
         for key, entry in value.items():

@@ -26,17 +26,13 @@ class ObjectReader(Protocol):
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
 
 
-def _kind_of(check: ObjectCheck) -> Kind:
-    group, _, version = check.api_version.rpartition("/")
-    return Kind(check.kind, group, check.resource, (version,))
-
-
 def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, namespace: str) -> CheckOutcome:
     """Return a passing outcome if all Kubernetes objects that the check selects satisfy the CEL expression.
 
     Raise KubeError if they cannot be read.
     """
-    kind = _kind_of(check)
+    group, _, version = check.api_version.rpartition("/")
+    kind = Kind(check.kind, group, check.resource, (version,))
 
     def evaluate_object(manifest: Object) -> CheckOutcome:
         label = f"{check.kind} {_display_name(manifest, namespace)}"

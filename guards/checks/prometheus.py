@@ -85,11 +85,12 @@ def _build_endpoint(
 
     origin = f"Secret {check.secret}"
     keys = ("token", "username", "password", "ca.crt")
-    values = [read_secret(check.secret, key) or b"" for key in keys]
-    token, username, password, ca = (value.rstrip(b"\r\n") for value in values)  # a file usually ends with a newline
-    if not (token or username or password or ca):
+    # A file usually ends with a newline.
+    values = [(read_secret(check.secret, key) or b"").rstrip(b"\r\n") for key in keys]
+    if not any(values):
         raise UnusableCredential(f"{origin} is missing, or has none of the keys {', '.join(keys)}")
 
+    token, username, password, ca = values
     if not token and (username or password):
         authorize = basic_authorization(username, password, origin)
     else:
@@ -118,8 +119,10 @@ def evaluate_response(response: Response, url: str) -> CheckOutcome:
     except (ValueError, LookupError, TypeError, AttributeError):
         pass  # the body has another shape, which is reported below
 
-    hint = ". Next: check the keys secret and tenant" if response.status in (401, 403) else ""
-    return CheckOutcome(CheckState.UNKNOWN, f"{url}: HTTP {response.status}, not a Prometheus query result{hint}")
+    message = f"{url}: HTTP {response.status}, not a Prometheus query result"
+    if response.status in (401, 403):
+        message += ". Next: check the keys secret and tenant"
+    return CheckOutcome(CheckState.UNKNOWN, message)
 
 
 def _find_incomplete_marker(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:

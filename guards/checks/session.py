@@ -12,7 +12,6 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
 import yaml
 
@@ -22,6 +21,7 @@ from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.errors import KubeError, Unreachable
+from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret_name
 from guards.shared.naming import talosconfig_key
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -144,7 +144,7 @@ def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
     return base64.b64decode(authority), base64.b64decode(client)
 
 
-def _current_context(content: bytes, origin: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _current_context(content: bytes, origin: str) -> tuple[Object, Object]:
     """Return the cluster and the user of a kubeconfig's current context."""
     document = None
     # The parser's error is dropped, because it quotes the faulty line, which may contain a token.
@@ -159,7 +159,7 @@ def _current_context(content: bytes, origin: str) -> tuple[dict[str, Any], dict[
     return cluster, user
 
 
-def _find_entry(document: dict[str, Any], kind: str, name: object, origin: str) -> dict[str, Any]:
+def _find_entry(document: Object, kind: str, name: object, origin: str) -> Object:
     """Return the settings of the kubeconfig's context, cluster or user with this name."""
     entries = document.get(f"{kind}s")
     if name and isinstance(entries, list):
@@ -172,17 +172,15 @@ def _find_entry(document: dict[str, Any], kind: str, name: object, origin: str) 
     raise UnusableCredential(f"{origin} has no current {kind}")
 
 
-def _reject_unsupported_keys(entry: dict[str, Any], kind: str, origin: str) -> None:
-    """Raise UnusableCredential if a kubeconfig's cluster or user sets a key that is not in `_SUPPORTED_KEYS`."""
-    used_keys = [key for key, value in entry.items() if value]
-    bad_keys = sorted(str(key) for key in used_keys if key not in _SUPPORTED_KEYS[kind])
+def _reject_unsupported_keys(entry: Object, kind: str, origin: str) -> None:
+    bad_keys = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED_KEYS[kind])
     if bad_keys:
         raise UnusableCredential(
             f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate"
         )
 
 
-def _write_pem(entry: dict[str, Any], key: str, folder: Path, origin: str) -> str | None:
+def _write_pem(entry: Object, key: str, folder: Path, origin: str) -> str | None:
     """Decode an embedded certificate or key into a file. Return its path, or None if the entry has no such value."""
     if not entry.get(key):
         return None

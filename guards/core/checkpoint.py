@@ -70,7 +70,6 @@ def state_after_wait_step(run_state: RunState, now: datetime) -> RunState:
 
 
 def _keep_whole_run_fields(run_state: RunState) -> RunState:
-    """Return a run state in which only the fields that outlast a suspension have kept their values."""
     return RunState(**{name: getattr(run_state, name) for name in _WHOLE_RUN_FIELD_NAMES})
 
 
@@ -79,18 +78,18 @@ def extract_persisted_state(run_state: RunState) -> RunState:
 
     A machine's milestone (how far it has come) is included only while it is starting, deleting or down.
     """
-    values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
-    values["milestones"] = {}
+    milestones = {}
     for uid, milestone in run_state.milestones.items():
         is_starting_or_deleting = milestone.stage != LifecycleStage.READY
         if is_starting_or_deleting or uid in run_state.down_since:
-            values["milestones"][uid] = milestone
-    return RunState(**values)
+            milestones[uid] = milestone
+    persisted_state = RunState(**{field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS})
+    return replace(persisted_state, milestones=milestones)
 
 
-def is_same_state(one: RunState, other: RunState) -> bool:
+def is_same_state(run_state: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
-    return all(getattr(one, name) == getattr(other, name) for name in _STABLE_FIELD_NAMES)
+    return all(getattr(run_state, name) == getattr(other, name) for name in _STABLE_FIELD_NAMES)
 
 
 def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:

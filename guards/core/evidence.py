@@ -33,30 +33,24 @@ class FailedQuery:
     """A Talos API query without a usable response. It never counts as healthy."""
 
     reason: NoAnswerReason
-    message: str
-    """A one-line message with the address, the observed result and the expected result."""
+    message: str  # one line with the address, the observed result and the expected result
 
 
 @dataclass(frozen=True, slots=True)
 class TalosAnswer:
     """The status that one machine reports through the Talos API."""
 
-    address: str
-    """The machine address that responded."""
+    address: str  # the one that responded
     hostname: str
-    version: str
-    """The Talos version, such as `v1.12.4`."""
-    boot_time: int
-    """The kernel's boot time in Unix seconds (SystemStat). It shifts when the machine's clock is set."""
-    uptime: timedelta
-    """The kernel's uptime, computed from the CPU time counters. Setting the machine's clock does not change it."""
+    version: str  # of Talos, such as `v1.12.4`
+    boot_time: int  # in Unix seconds (SystemStat); it shifts when the machine's clock is set
+    uptime: timedelta  # from the kernel's CPU time counters, so setting the machine's clock does not change it
     stage: str
     """The machine's MachineStatus stage.
 
     One of booting, installing, maintenance, running, rebooting, shutting down, resetting, upgrading or unknown.
     """
-    ready: bool = False
-    """Whether MachineStatus is ready: the machine is running, its services are healthy, and its Node is Ready."""
+    ready: bool = False  # by MachineStatus: it is running, its services are healthy, and its Node is Ready
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,28 +58,21 @@ class EtcdMemberInfo:
     """One row of etcd's member list."""
 
     id: int
-    hostname: str
-    """The member's hostname. Empty until the member has started."""
+    hostname: str  # empty until the member has started
     is_learner: bool
-    peer_urls: tuple[str, ...]
-    """The URLs at which other members reach this one, such as `https://10.0.0.2:2380`."""
+    peer_urls: tuple[str, ...]  # where other members reach this one, such as `https://10.0.0.2:2380`
 
 
 @dataclass(frozen=True, slots=True)
 class EtcdView:
     """The etcd status and member list that one control-plane machine reports."""
 
-    member_id: int
-    """The etcd member ID of the reporting machine."""
-    leader_id: int
-    """The leader's member ID, or 0 if this member has no leader."""
+    member_id: int  # of the reporting machine
+    leader_id: int  # 0 if this member has no leader
     is_learner: bool
-    errors: tuple[str, ...]
-    """The errors that the member reports about itself (EtcdMemberStatus.errors)."""
-    alarms: tuple[str, ...]
-    """All active etcd alarms, such as `NOSPACE of member 1a2b`."""
-    members: tuple[EtcdMemberInfo, ...]
-    """The etcd members, ordered by ID."""
+    errors: tuple[str, ...]  # what the member reports about itself (EtcdMemberStatus.errors)
+    alarms: tuple[str, ...]  # all active ones, such as `NOSPACE of member 1a2b`
+    members: tuple[EtcdMemberInfo, ...]  # ordered by ID
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +81,7 @@ class TalosTarget:
 
     uid: str
     name: str
-    node_name: str
-    """The name of the machine's Node. Empty if it has none."""
+    node_name: str  # empty if it has no Node
     addresses: tuple[str, ...]
     """The machine's addresses in Cluster API's order, internal ones first.
 
@@ -108,19 +94,16 @@ class TalosTarget:
 class TalosAnswers:
     """The results of asking every machine once for its status through the Talos API, by Machine UID."""
 
-    begun_at: datetime
-    """The time just before the first of these Talos API queries was sent. None of the responses is older."""
+    begun_at: datetime  # just before the first query was sent, so no response is older
     machines: Mapping[str, TalosAnswer | FailedQuery]
-    etcd: Mapping[str, EtcdView | FailedQuery]
-    """The etcd status by Machine UID, for control-plane machines only."""
+    etcd: Mapping[str, EtcdView | FailedQuery]  # for control-plane machines only
 
 
 @dataclass(frozen=True, slots=True)
 class Credential:
     """The roles and expiry of the cluster's talosconfig, read without connecting to a machine."""
 
-    roles: tuple[str, ...]
-    """The Talos roles (organizations) of the client certificate, such as `os:operator`."""
+    roles: tuple[str, ...]  # the organizations of the client certificate, such as `os:operator`
     not_after: datetime
 
 
@@ -136,16 +119,16 @@ def is_ip(address: str) -> bool:
     return True
 
 
-def is_same_host(one: str, other: str) -> bool:
+def is_same_host(name: str, other: str) -> bool:
     """Return whether two names refer to the same host, compared as Node names. A short name matches its FQDN.
 
     An empty name matches nothing, not even another empty name.
     """
-    one = _node_name(one)
+    name = _node_name(name)
     other = _node_name(other)
-    if not one or not other:
+    if not name or not other:
         return False
-    return one == other or _short_name(one) == other or one == _short_name(other)
+    return name == other or _short_name(name) == other or name == _short_name(other)
 
 
 def _short_name(hostname: str) -> str:

@@ -10,17 +10,14 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
-LEASE_READ_INTERVAL = timedelta(seconds=2)
-"""The pause between two reads."""
-LEASE_READ_TIMEOUT = timedelta(seconds=5)
-"""The longest time that one read may take."""
+LEASE_READ_INTERVAL = timedelta(seconds=2)  # the pause between two reads
+LEASE_READ_TIMEOUT = timedelta(seconds=5)  # for one read
 MAX_READ_GAP = 2 * LEASE_READ_TIMEOUT + LEASE_READ_INTERVAL + timedelta(seconds=1)
 """The longest time that two successive reads can span.
 
 If a Lease changes during a longer gap, the renewal may be old, so it does not count as a heartbeat.
 """
-OVERDUE_FRACTION = 0.3
-"""The part of `leaseDurationSeconds` after which a renewal is overdue. A kubelet renews after 0.25 to 0.26."""
+OVERDUE_FRACTION = 0.3  # of `leaseDurationSeconds`; a kubelet renews after 0.25 to 0.26
 SKEW_TOLERANCE = timedelta(seconds=8)
 """The difference between the API servers' clocks that an estimate from a single read tolerates."""
 
@@ -30,11 +27,9 @@ class NodeLease:
     """The Lease that a kubelet renews to show that it is alive, as one read returned it."""
 
     node_name: str
-    raw_renew_time: str
-    """`renewTime` as written. It is only compared with itself, because the kubelet's clock can be wrong."""
+    raw_renew_time: str  # only compared with itself, because the kubelet's clock can be wrong
     duration: timedelta
-    age: timedelta | None = None
-    """The time since the last renewal according to the API servers' clocks. None if they recorded none."""
+    age: timedelta | None = None  # since the last renewal, by the API servers' clocks; None if they recorded none
 
 
 class HeartbeatStatus(Enum):
@@ -55,22 +50,17 @@ class LeaseRenewal:
     """The latest renewal of one Lease."""
 
     lease: NodeLease
-    seen_at: datetime
-    """The end of the first read that returned this renewal."""
-    witnessed: bool
-    """Whether the run saw the Lease change to this renewal, which proves that the renewal was recent."""
+    seen_at: datetime  # the end of the first read that returned this renewal
+    witnessed: bool  # the run saw the Lease change to this renewal, which proves that it was recent
 
 
 @dataclass(frozen=True, slots=True)
 class Heartbeats:
     """The Node Leases of a connected cluster."""
 
-    read_at: datetime | None = None
-    """The start of the latest successful read. None before the first."""
-    beats: Mapping[str, LeaseRenewal] = field(default_factory=dict)
-    """The latest renewal of each Lease, by Node name."""
-    error: str = ""
-    """Why the latest read failed. Empty if it succeeded."""
+    read_at: datetime | None = None  # the start of the latest successful read; None before the first
+    beats: Mapping[str, LeaseRenewal] = field(default_factory=dict)  # the latest renewals, by Node name
+    error: str = ""  # why the latest read failed; empty if it succeeded
 
     def status_of(self, node: str) -> HeartbeatStatus:
         """Return the Node's state at the latest successful read."""

@@ -43,16 +43,14 @@ class MachineChanged:
     machine: str
     state: MachineState
     scope: str
-    pool: str | None = None
-    """The name of the Machine's pool. Empty for an orphaned Machine, None if unknown."""
+    pool: str | None = None  # empty for an orphaned Machine, None if unknown
     created: datetime | None = None
     """The Machine's creation time.
 
     It is repeated in the event that first reports the Machine as Ready, so that the startup time is known even if
     earlier events were lost.
     """
-    ready: datetime | None = None
-    """When the Machine became Ready."""
+    ready: datetime | None = None  # when the Machine became Ready
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +90,7 @@ class PermitChanged:
     granted: bool
     kind: str
     name: str
-    floor: int | None = None
-    """The replica count to which a MachineSet may be lowered. None in a permit for a Machine."""
+    floor: int | None = None  # the replicas to which a MachineSet may be lowered; None in a permit for a Machine
 
     @property
     def finding(self) -> Finding:
@@ -108,8 +105,7 @@ class ReplacementChanged:
 
     type: ClassVar[str] = "replacement"
     at: datetime
-    open: bool
-    """True if the replacement has started, False if it has finished."""
+    open: bool  # True if the replacement has started, False if it has finished
     name: str
     pool: str
     cause: str
@@ -131,8 +127,7 @@ class EventsDropped:
 
     type: ClassVar[str] = "dropped"
     at: datetime
-    of: str
-    """The `type` of the dropped events."""
+    of: str  # the `type` of the dropped events
     count: int
 
 
@@ -145,18 +140,13 @@ class Ended:
     exit: int
     message: str
     commands: tuple[str, ...] = ()
-    rule: str = ""
-    """The ID of the rule that the step's final status message cites, such as `G2`.
-
-    If it cites several, this is the last one.
-    """
+    rule: str = ""  # the ID that the final status message cites, such as `G2`; the last one if it cites several
     replaced: int | None = None
     """The number of machines replaced in the run so far.
 
     None if the step's pod ended before it began to monitor the rollout.
     """
-    updated: int | None = None
-    """The number of machines updated in place in the run so far. None if there are none."""
+    updated: int | None = None  # the machines updated in place in the run so far; None if there are none
     causes: tuple[Finding, ...] = field(default=(), compare=False)
     """The findings for which the step failed, with their remedies. Earlier releases recorded none."""
     label: str = field(default="", compare=False)

@@ -23,13 +23,10 @@ from guards.exits import Exit
 from guards.shared.messages.text import all_commands_or_none
 from guards.shared.stored import stored_as
 
-MAX_REFUSED_REBOOTS = 3
-"""The number of refused reboots after which a run gives up on a machine."""
-REBOOT_RETRY_DELAY = timedelta(minutes=10)
-"""The delay before retrying a reboot that Talos refused. No other remediation action is retried."""
+MAX_REFUSED_REBOOTS = 3  # after that many, a run gives up on a machine
+REBOOT_RETRY_DELAY = timedelta(minutes=10)  # after Talos has refused a reboot; no other action is retried
 
-BUDGET_PERIOD = timedelta(hours=24)
-"""The minimum time for which a reboot or delete counts against `maxRemediations`."""
+BUDGET_PERIOD = timedelta(hours=24)  # a reboot or delete counts against `maxRemediations` for at least this long
 
 # The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
 MAX_SENTENCE_BYTES = 4_000
@@ -64,7 +61,6 @@ class ActionState(StrEnum):
 
 
 UNCONFIRMED_STATES = (ActionState.INTENDED, ActionState.SENT, ActionState.UNKNOWN)
-"""The states in which a remediation action still awaits confirmation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,17 +71,12 @@ class RemediationRecord:
     machine_name: Annotated[str, stored_as("machine")]
     machine_uid: Annotated[str, stored_as("uid")]
     recorded_at: Annotated[datetime, stored_as("at")]
-    run_uid: Annotated[str, stored_as("run")]
-    """The UID of the Workflow that took the action."""
+    run_uid: Annotated[str, stored_as("run")]  # of the Workflow that took the action
     pool_uid: Annotated[str, stored_as("pool")]
-    """The UID of the machine's pool."""
-    pool_generation: Annotated[int, stored_as("generation")]
-    """The `metadata.generation` that the machine's pool had just before the machine was rebooted or deleted."""
+    pool_generation: Annotated[int, stored_as("generation")]  # just before the reboot or delete
     state: ActionState
-    boot_time: int = 0
-    """The machine's boot time before the reboot, in Unix seconds. 0 for a delete."""
-    evidence: Annotated[str, stored_as("why")] = ""
-    """A one-line summary of the evidence for the action."""
+    boot_time: int = 0  # before the reboot, in Unix seconds; 0 for a delete
+    evidence: Annotated[str, stored_as("why")] = ""  # a one-line summary
 
     @property
     def is_unconfirmed(self) -> bool:
@@ -109,10 +100,8 @@ class ReplacementDurations:
 
     replacement_duration: Annotated[timedelta | None, stored_as("turn")]
     """The time from the creation of one new machine to the creation of the next."""
-    startup_duration: Annotated[timedelta | None, stored_as("starting")]
-    """The time from the creation of a machine until it is Ready."""
-    sample_size: Annotated[int, stored_as("machines")]
-    """How many of the pool's machines were measured to get these typical durations."""
+    startup_duration: Annotated[timedelta | None, stored_as("starting")]  # from creation until Ready
+    sample_size: Annotated[int, stored_as("machines")]  # how many machines were measured
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,10 +112,8 @@ class LastRun:
     control plane may still be broken, so that failure is kept beside the newer result.
     """
 
-    run_uid: Annotated[str, stored_as("run")]
-    """The Workflow's UID."""
-    workflow_name: Annotated[str, stored_as("workflow")]
-    """The Workflow's name, for messages."""
+    run_uid: Annotated[str, stored_as("run")]  # the Workflow's UID
+    workflow_name: Annotated[str, stored_as("workflow")]  # for messages
     pool_generations: Annotated[Mapping[str, int], stored_as("generations")]
     """Each pool's `metadata.generation` when the run last observed it, by pool UID.
 
@@ -161,12 +148,9 @@ class LeaseState:
     Immutable: each change creates a new value, which is written as a whole.
     """
 
-    remediations: tuple[RemediationRecord, ...] = ()
-    """The remediation actions of all runs, oldest first."""
+    remediations: tuple[RemediationRecord, ...] = ()  # of all runs, oldest first
     last_run: LastRun | None = None
-    """The result of the last run."""
-    saved_by_run_uid: str = ""
-    """The UID of the Workflow that saved `run_state`."""
+    saved_by_run_uid: str = ""  # the Workflow that saved `run_state`
     saved_by_step: str = ""
     """The name of the Workflow step, such as `workers`, that saved `run_state`.
 
@@ -212,7 +196,6 @@ def with_remediation(lease_state: LeaseState, record: RemediationRecord) -> Leas
 
 
 def with_remediation_state(lease_state: LeaseState, record: RemediationRecord, state: ActionState) -> LeaseState:
-    """Return the Lease state with this action's state changed."""
     records = []
     for stored in lease_state.remediations:
         if _is_same_action(stored, record):
@@ -260,8 +243,11 @@ def find_remediation(lease_state: LeaseState, uid: str, action: Action) -> Remed
 
 def find_refused_reboots(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
     """Return the reboots of this machine that Talos refused, oldest first."""
-    records = lease_state.remediations
-    return tuple(record for record in records if record.machine_uid == uid and record.is_refused_reboot)
+    refused = []
+    for record in lease_state.remediations:
+        if record.machine_uid == uid and record.is_refused_reboot:
+            refused.append(record)
+    return tuple(refused)
 
 
 def find_unconfirmed_remediation(lease_state: LeaseState) -> RemediationRecord | None:
@@ -292,8 +278,8 @@ def pool_generations(snapshot: Snapshot) -> dict[str, int]:
     return {pool.uid: pool.generation for pool in snapshot.pools}
 
 
-def _is_same_action(one: RemediationRecord, other: RemediationRecord) -> bool:
-    return (one.machine_uid, one.action, one.recorded_at) == (other.machine_uid, other.action, other.recorded_at)
+def _is_same_action(left: RemediationRecord, right: RemediationRecord) -> bool:
+    return (left.machine_uid, left.action, left.recorded_at) == (right.machine_uid, right.action, right.recorded_at)
 
 
 def with_run_result(last: LastRun, result: Result) -> LastRun:

@@ -44,12 +44,10 @@ _NO_REFERENCE = Reference("", "", "")
 class Teardown:
     """The stage of a Machine's deletion, and the objects that can hold it."""
 
-    reason: str = ""
-    """The reason of the Deleting condition, such as "DrainingNode". Empty until Cluster API has begun."""
+    reason: str = ""  # of the Deleting condition, such as "DrainingNode"; empty until Cluster API has begun
     stage_since: datetime | None = None
     """The latest start of a stage that Cluster API has recorded. It records none for the infrastructure and after."""
-    hook_annotations: tuple[str, ...] = ()
-    """The annotations that hold the deletion at this stage."""
+    hook_annotations: tuple[str, ...] = ()  # those that hold the deletion at this stage
     infrastructure_ref: Reference = _NO_REFERENCE
     bootstrap_ref: Reference = _NO_REFERENCE
     provider_id: str = ""
@@ -64,39 +62,26 @@ class MachineFacts:
     uid: str
     resource_version: str
     created_at: datetime
-    version: str = ""
-    """The Kubernetes version in the Machine's spec. Empty if unset."""
+    version: str = ""  # the Kubernetes version in the spec; empty if unset
     bootstrap_config_name: str = ""
-    certificates_expire_at: datetime | None = None
-    """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
+    certificates_expire_at: datetime | None = None  # `status.certificatesExpiryDate`, of a kubeadm control plane
 
     # provisioning and the host
-    awaits_bootstrap_data: bool = False
-    """Whether the bootstrap provider has yet to generate the Machine's configuration."""
+    awaits_bootstrap_data: bool = False  # the bootstrap provider has yet to generate the configuration
     infrastructure_ready: bool
-    has_host: bool = True
-    """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
-    server_name: str = ""
-    """The name of the Sidero Server in the Machine's providerID. Empty for another provider."""
-    addresses: tuple[str, ...] = ()
-    """IP addresses, internal ones first, as Cluster API lists them."""
-    hostnames: tuple[str, ...] = ()
-    """The Machine's addresses of type Hostname."""
+    has_host: bool = True  # it has a providerID, an address or provisioned infrastructure, so a Node may be running
+    server_name: str = ""  # the Sidero Server in the providerID; empty for another provider
+    addresses: tuple[str, ...] = ()  # IP addresses, internal ones first, as Cluster API lists them
+    hostnames: tuple[str, ...] = ()  # the addresses of type Hostname
 
     # the Node
-    node_name: str
-    """The name of the Machine's Node. Empty until one has registered."""
-    talos_version: str = ""
-    """The release of Talos that the Node reports, such as `v1.13.9`. Empty without a Node, and for another OS."""
-    waiting_for_node_message: str = ""
-    """Cluster API's message about the Node that it waits for. Empty if there is no message or the Node exists."""
-    node_ready_status: Ready = Ready.UNKNOWN
-    """The Node's own Ready condition, without pressure and readiness gates."""
+    node_name: str  # empty until a Node has registered
+    talos_version: str = ""  # as the Node reports it, such as `v1.13.9`; empty without a Node, and for another OS
+    waiting_for_node_message: str = ""  # from Cluster API; empty if there is no message or the Node exists
+    node_ready_status: Ready = Ready.UNKNOWN  # the Node's own condition, without pressure and readiness gates
     node_ready_since: datetime | None = None
-    is_kubelet_unresponsive: bool = False
-    """Whether the kubelet does not report (Node Ready is Unknown, or no Node) although the cluster is reachable."""
-    was_node_never_ready: bool = False
-    """Whether the Machine has no Node, or one that has not been Ready since Cluster API found it."""
+    is_kubelet_unresponsive: bool = False  # Node Ready is Unknown, or no Node, although the cluster is reachable
+    was_node_never_ready: bool = False  # it has no Node, or one that has not been Ready since Cluster API found it
 
     # health and remediation
     not_ready_message: str = ""
@@ -112,16 +97,14 @@ class MachineFacts:
     """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
     has_failed_health_condition: bool = False
     """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
-    was_never_available: bool = False
-    """Whether the Available condition has been False ever since Cluster API first set it."""
+    was_never_available: bool = False  # the Available condition has been False ever since Cluster API first set it
     remediation_blocked_reasons: tuple[str, ...] = ()
     """The reasons not to reboot or delete this Machine.
 
     Examples: an operator has annotated it to skip remediation, a MachineHealthCheck is already remediating it, or its
     Node is Ready.
     """
-    skips_remediation: bool = False
-    """Whether the Machine has Cluster API's `skip-remediation` annotation, with any value."""
+    skips_remediation: bool = False  # it has Cluster API's `skip-remediation` annotation, with any value
 
     # pauses
     paused: bool
@@ -131,22 +114,16 @@ class MachineFacts:
     If so, the Machine's conditions may have missed changes to its Node, because Cluster API does not update them during
     a pause.
     """
-    has_paused_condition: bool = False
-    """Whether the Paused condition is True. After a pause, it stays so until Cluster API reconciles the Machine."""
+    has_paused_condition: bool = False  # after a pause, it stays True until Cluster API reconciles the Machine
 
     # in-place updates
-    in_place_update_message: str
-    """The status of the Machine's running in-place update, in Cluster API's words if any. Empty if none is running."""
-    update_failed: bool = False
-    """Whether the last attempt of the Machine's running in-place update failed."""
-    update_changed_at: datetime | None = None
-    """The time at which an in-place update of the Machine last started or ended. None if it never had one."""
-    outdated_kubelet_version: str = ""
-    """The version that the Node reports after an in-place update, if it is older than `version`. Otherwise empty."""
+    in_place_update_message: str  # the running update's status, in Cluster API's words if any; empty if none runs
+    update_failed: bool = False  # the last attempt of the running update has failed
+    update_changed_at: datetime | None = None  # when an update last started or ended; None if it never had one
+    outdated_kubelet_version: str = ""  # what the Node reports after an update, if that is older than `version`
 
     # deletion
-    has_delete_annotation: bool = False
-    """Whether an operator has marked the Machine to be deleted before all others of its pool."""
+    has_delete_annotation: bool = False  # an operator has marked it to be deleted before all others of its pool
     is_leaving_etcd: bool = False
     """Whether the provider has begun to remove the Machine's etcd member.
 
@@ -158,8 +135,7 @@ class MachineFacts:
 
     Empty if the Machine is not deleting.
     """
-    teardown: Teardown | None = None
-    """None if the Machine is not deleting."""
+    teardown: Teardown | None = None  # None if the Machine is not deleting
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,16 +146,8 @@ class Machine(MachineFacts):
     """
 
     scope: Role
-    pool: str
-    """The name of the control plane or MachineDeployment that the Machine's owner references lead to.
-
-    Empty if the Machine is orphaned.
-    """
-    orphan_reason: str
-    """The reason why the Machine belongs to no pool, such as "has no owner" or "is owned by X".
-
-    Empty if its owner references lead to a pool.
-    """
+    pool: str  # the control plane or MachineDeployment that its owner references lead to; empty if it is orphaned
+    orphan_reason: str  # why it belongs to no pool, such as "has no owner" or "is owned by X"
     ready_status: Ready
     ready_reason: str
     ready_since: datetime | None
@@ -195,15 +163,9 @@ class Machine(MachineFacts):
     This happens until an upgraded Cluster API has reconciled the Machine.
     """
     is_connection_down: bool
-    available_status: Ready
-    """The Available condition: Ready for `minReadySeconds`. UNKNOWN if the condition is missing."""
-    outdated_reasons: tuple[str, ...]
-    """The reasons why its controller will replace the Machine ("version v1.35.0, wanted v1.35.1").
-
-    Empty if up to date.
-    """
-    machine_set_uid: str = ""
-    """UID of the MachineSet that owns it; empty if none does."""
+    available_status: Ready  # the Available condition: Ready for `minReadySeconds`; UNKNOWN if it is missing
+    outdated_reasons: tuple[str, ...]  # why its controller will replace it, such as "version v1.35.0, wanted v1.35.1"
+    machine_set_uid: str = ""  # empty if no MachineSet owns it
 
     @property
     def maintenance_annotations(self) -> tuple[str, ...]:
@@ -225,13 +187,8 @@ class MachineSet:
     generation: int
     replicas: int
     is_outdated: bool
-    updates_in_place: bool = False
-    """Whether its Machines are updated in place.
-
-    The MachineSet then scales down by moving them to the up-to-date MachineSet.
-    """
-    ready_replicas: int | None = None
-    """The MachineSet's `status.readyReplicas`."""
+    updates_in_place: bool = False  # it then scales down by moving its Machines to the up-to-date MachineSet
+    ready_replicas: int | None = None  # `status.readyReplicas`
     outdated_template_values: tuple[str, ...] = ()
     """The values of its template that the MachineDeployment no longer has, such as "version v1.35.0". For messages."""
 
@@ -241,10 +198,8 @@ class MachineHealthCheck:
     """A MachineHealthCheck of this Cluster."""
 
     name: str
-    startup_timeout: timedelta | None
-    """The time without a Node after which the check remediates a Machine. None if it never does."""
-    machine_names: tuple[str, ...]
-    """The names of the Machines that the check selects."""
+    startup_timeout: timedelta | None  # how long a Machine may lack a Node before it is remediated; None if for ever
+    machine_names: tuple[str, ...]  # the Machines that it selects
     unhealthy_timeout: timedelta | None = None
     """How long a Machine may be not Ready (during a reboot, for example) before the MachineHealthCheck remediates it.
 
@@ -270,18 +225,15 @@ class Pool:
     uid: str
     scope: Role
     generation: int
-    replicas: int
-    """The desired number of machines: `spec.replicas`, or 1 if absent."""
+    replicas: int  # `spec.replicas`, or 1 if absent
     strategy: Strategy
-    paused_object_names: tuple[str, ...]
-    """The paused objects among the pool itself and its MachineSets, as `Kind name`."""
+    paused_object_names: tuple[str, ...]  # among the pool itself and its MachineSets, as `Kind name`
     deleting: bool
     unfinished_reasons: tuple[str, ...]
     """The reasons why the rollout is unfinished even if the Machines look done ("MachineSet x still has 1 replica")."""
     unknown_state_reasons: tuple[str, ...]
     """Why it is unknown whether the Machines are up to date, such as no permission to read MetalMachines."""
-    min_ready_duration: timedelta
-    """The pool's `minReadySeconds`: how long a Machine must be Ready before it is Available."""
+    min_ready_duration: timedelta  # `minReadySeconds`: how long a Machine must be Ready before it is Available
     has_readiness_requirements: bool
     """Whether the pool sets readiness gates or `minReadySeconds`.
 
@@ -292,22 +244,15 @@ class Pool:
 
     Set only for a control plane.
     """
-    version: str = ""
-    """The target Kubernetes version of the pool's machines. Empty if unset."""
-    deletion_order: str = ""
-    """MachineDeployment: the deletion order, "Oldest" or "Newest". Empty or "Random" means by name."""
+    version: str = ""  # the target Kubernetes version; empty if unset
+    deletion_order: str = ""  # of a MachineDeployment: "Oldest" or "Newest"; empty or "Random" means by name
     skipped_preflight_checks: tuple[str, ...] = ()
     """MachineDeployment: the checks that Cluster API skips before creating a machine ("ControlPlaneIsStable")."""
-    machine_sets: tuple[MachineSet, ...] = ()
-    """The pool's MachineSets, oldest first. Set only for a MachineDeployment."""
-    template_fingerprint: str = ""
-    """For a MachineDeployment, a fingerprint of the fields that trigger a rollout when they change."""
-    etcd_healthy: bool = False
-    """Control plane: whether the provider reports etcd as healthy."""
-    blocked_reason: str = ""
-    """The controller's reported reason for being unable to create or remove the next Machine. For messages only."""
-    provider: str = ""
-    """The name of the control plane's provider, as in the `controlPlaneProvider` setting. Empty for workers."""
+    machine_sets: tuple[MachineSet, ...] = ()  # of a MachineDeployment, oldest first
+    template_fingerprint: str = ""  # of a MachineDeployment's fields that trigger a rollout when they change
+    etcd_healthy: bool = False  # as a control plane's provider reports it
+    blocked_reason: str = ""  # why the controller says it cannot create or remove the next Machine; for messages only
+    provider: str = ""  # of a control plane, as in the `controlPlaneProvider` setting; empty for workers
     removal_order: tuple[str, ...] = ()
     """For a control plane: its Machine names, in the order in which the provider removes them.
 
@@ -328,8 +273,7 @@ class Pool:
 
     Enforce mode only.
     """
-    is_topology_managed: bool = False
-    """Whether the topology controller writes the pool's spec, from the Cluster and its ClusterClass."""
+    is_topology_managed: bool = False  # the topology controller writes its spec, from the Cluster and its ClusterClass
     pending_upgrade_message: str = ""
     """A description of an upgrade that Cluster API's topology controller has not yet applied to this pool.
 
@@ -340,10 +284,8 @@ class Pool:
 
     Such a replacement needs no permit. Set only for a control plane.
     """
-    joins_with_kubeadm: bool = False
-    """True if this pool is a MachineDeployment whose bootstrap template is a KubeadmConfigTemplate."""
-    is_exempt: bool = False
-    """Whether this pool is a control plane that the config file exempts from the gate."""
+    joins_with_kubeadm: bool = False  # a MachineDeployment whose bootstrap template is a KubeadmConfigTemplate
+    is_exempt: bool = False  # a control plane that the config file exempts from the gate
     unsupported_strategy_reason: str = ""
     """The reason why this MachineDeployment's rollout strategy is unsupported. Set only in enforce mode.
 
@@ -394,8 +336,7 @@ class Topology:
     """The Kubernetes version that the control plane is moving to next, when Cluster API upgrades through several minor
     versions in turn. Otherwise empty.
     """
-    undeferred_pool_names: frozenset[str]
-    """The names of the MachineDeployments in `spec.topology` whose upgrade is not deferred."""
+    undeferred_pool_names: frozenset[str]  # the MachineDeployments in `spec.topology` whose upgrade is not deferred
     unapplied_reason: str
     """The reason why Cluster API may not have applied the Cluster's current `spec.topology` to the pools yet.
 
@@ -412,22 +353,16 @@ class ClusterFacts:
     uid: str
     paused: bool
     deleting: bool
-    rollout_annotations: Mapping[str, str]
-    """The Cluster's annotations with the prefix `capi-rollout/`, by which operators control a run."""
-    control_plane_ref: Reference | None
-    """The Cluster's `spec.controlPlaneRef`, or None if it has none."""
+    rollout_annotations: Mapping[str, str]  # those with the prefix `capi-rollout/`, by which operators control a run
+    control_plane_ref: Reference | None  # `spec.controlPlaneRef`
     control_plane_initialized: bool
-    remote_connection_status: Ready
-    """The RemoteConnectionProbe condition: whether Cluster API can reach the workload cluster's API."""
+    remote_connection_status: Ready  # RemoteConnectionProbe: whether Cluster API can reach the workload cluster's API
     remote_connection_message: str
-    failure_domains: tuple[str, ...] = ()
-    """The failure domains for control-plane machines, in the order of the Cluster's status."""
+    failure_domains: tuple[str, ...] = ()  # for control-plane machines, in the order of the Cluster's status
     topology: Topology | None = None
     remote_connection_since: datetime | None = None
-    control_plane_replicas: int | None = None
-    """The control plane's desired replica count according to the Cluster's status, or None if it is not reported."""
-    control_plane_updated_count: int | None = None
-    """The number of up-to-date control-plane machines, or None if it is not reported."""
+    control_plane_replicas: int | None = None  # the desired count in the Cluster's status; None if not reported
+    control_plane_updated_count: int | None = None  # its up-to-date machines; None if not reported
 
     @property
     def hold_annotation(self) -> str | None:
@@ -455,41 +390,32 @@ class Memoizing:
 class Snapshot(Memoizing):
     """The state of a Cluster and its pools and machines, as read at one poll."""
 
-    taken_at: datetime
-    """The time of the poll on the pod's monotonic clock, so durations between polls are unaffected by clock changes."""
+    taken_at: datetime  # on the pod's monotonic clock, so clock changes do not affect durations between polls
     cluster: ClusterFacts
     pools: tuple[Pool, ...]
     machines: tuple[Machine, ...]
-    notes: tuple[str, ...] = ()
-    """Informational messages from the poll that do not concern a single machine ("read at v1beta1: …")."""
+    notes: tuple[str, ...] = ()  # information that does not concern a single machine, such as "read at v1beta1: …"
     machine_health_checks: tuple[MachineHealthCheck, ...] = ()
     server_clock_offset: timedelta = timedelta(0)
     """How far the API server's clock is ahead of `taken_at`. Add it to `taken_at` to compare with server timestamps."""
-    host_boot: Boot | None = None
-    """The boot of the host on which the step runs. None if it is unknown, in watch mode, and in the CLI."""
-    is_full_read: bool = False
-    """True if this poll fetched every resource kind from the API server, and used no cached objects."""
+    host_boot: Boot | None = None  # of the host on which the step runs; None if unknown, in watch mode, and in the CLI
+    is_full_read: bool = False  # every resource kind was fetched from the API server, and no cached object was used
     follows_observation_gap: bool = False
     """Whether the previous poll failed, or a Node's readiness changed while the preconditions were evaluated."""
-    backup_restore_evidence: str = ""
-    """The evidence that the management cluster was restored from a backup during the run. Empty if there is none."""
+    backup_restore_evidence: str = ""  # that the management cluster was restored from a backup during the run
     gate: Gate | None = None
     """The Cluster's RolloutPermit, or None in watch mode.
 
     It is read before the other objects. If a permit has been used and is no longer listed, the Machines read afterwards
     already show that removal.
     """
-    control_plane_kind_error: str = ""
-    """The error message if the Cluster's control-plane kind is unsupported. Empty otherwise."""
-    provider_mismatch_error: str = ""
-    """The error message, with the fix, if the Cluster's control plane does not match `controlPlaneProvider`."""
-    no_remediation_reason: str = ""
-    """The reason why remediation is unsupported for this kind of cluster. Empty if it is supported."""
+    control_plane_kind_error: str = ""  # set if the Cluster's control-plane kind is unsupported
+    provider_mismatch_error: str = ""  # with the fix, if the control plane does not match `controlPlaneProvider`
+    no_remediation_reason: str = ""  # why remediation is unsupported for this kind of cluster
     check_readings: Mapping[Check, CheckReading] = field(default_factory=dict)
     """The latest result of each health check that has been evaluated."""
     probe_results: ProbeResults = field(default_factory=ProbeResults)
-    heartbeats: Heartbeats | None = None
-    """The Node Leases. None unless the cluster is connected."""
+    heartbeats: Heartbeats | None = None  # the Node Leases; None unless the cluster is connected
     workload_readings: WorkloadReadings = field(default_factory=WorkloadReadings)
 
     def pools_in_scope(self, scope: Scope) -> tuple[Pool, ...]:

@@ -40,10 +40,8 @@ class ClockRecord:
 
     boot_times_by_id: Annotated[Mapping[str, datetime], stored_as("boots")] = field(default_factory=dict)
     """When the hosts of the latest pods booted, by boot ID. Such a time changes only if the clock jumps."""
-    jumped_at: datetime | None = None
-    """The time just after the last known jump."""
-    set_back_duration: Annotated[timedelta, stored_as("set_back")] = timedelta(0)
-    """How far the latest jumps have set the clock back."""
+    jumped_at: datetime | None = None  # just after the last known jump
+    set_back_duration: Annotated[timedelta, stored_as("set_back")] = timedelta(0)  # by the latest jumps
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,11 +100,8 @@ class Handover:
     """
 
     deleting_uid: Annotated[str, stored_as("deleting")]
-    """The UID of the deleting Machine."""
     starting_uid: Annotated[str, stored_as("starting")]
-    """The UID of the starting Machine."""
-    started_at: Annotated[datetime, stored_as("since")]
-    """The time at which the deletion began, on the pod's clock."""
+    started_at: Annotated[datetime, stored_as("since")]  # when the deletion began, on the pod's clock
     is_inferred: Annotated[bool, stored_as("inferred")] = False
     """Whether the run has assumed this handover without seeing it.
 
@@ -123,8 +118,7 @@ class ReplacementAttempts:
     since then.
     """
 
-    revision: str
-    """The ID of the spec that the pool is rolling out, made of its generation and its current MachineSet."""
+    revision: str  # the ID of the spec that the pool rolls out: its generation and its current MachineSet
     smallest_backlog: Annotated[int, stored_as("backlog")]
     """The least remaining work that any poll has seen for this pool.
 
@@ -154,8 +148,7 @@ class PinnedPool:
 
     Empty in watch mode, and for a pool that appeared later.
     """
-    is_idle: Annotated[bool, stored_as("idle")] = False
-    """True if this pool has had no machine to replace at any time since the run began."""
+    is_idle: Annotated[bool, stored_as("idle")] = False  # it has had no machine to replace since the run began
     unfilled_replicas: Annotated[int, stored_as("unfilled")] = 0
     """The number of replicas added by a scale-up that have not had a Ready machine yet."""
 
@@ -191,10 +184,8 @@ def is_same_spec(earlier: MachineSpec, later: MachineSpec) -> bool:
 class Stop:
     """The pools whose rollout a person has stopped."""
 
-    specs: Mapping[str, MachineSpec] = field(default_factory=dict)
-    """The spec that each pool had when it was stopped, by `Pool.reference`."""
-    scopes: tuple[Scope, ...] = ()
-    """The scopes that are stopped at any spec, because their specs at that time are unknown."""
+    specs: Mapping[str, MachineSpec] = field(default_factory=dict)  # as they were at the stop, by `Pool.reference`
+    scopes: tuple[Scope, ...] = ()  # stopped at any spec, because their specs at that time are unknown
 
     def holds(self, snapshot: Snapshot, pool: Pool) -> bool:
         if pool.scope in self.scopes:
@@ -207,16 +198,11 @@ class WorkflowState:
     """The state read from the run's own Argo Workflow, and from its request."""
 
     granted_approval_ids: frozenset[str] = frozenset()
-    """The IDs of the approval requests that an operator has granted."""
     can_suspend: bool = True
-    is_suspended: bool = False
-    """Whether the Workflow is suspended, as by `argo suspend`. This field and the next are reread during a step."""
-    is_stopping: bool = False
-    """Whether the run is to finish the current machine, and take no other."""
-    earlier_stop: Stop = Stop()
-    """The stop that binds this run. It is empty for a person's ordinary run and for a repair run."""
-    holds_semaphore: bool = False
-    """Whether the run holds a place in the `maxConcurrentClusters` semaphore."""
+    is_suspended: bool = False  # as by `argo suspend`; this field and the next are reread during a step
+    is_stopping: bool = False  # the run is to finish the current machine, and take no other
+    earlier_stop: Stop = Stop()  # the one that binds this run; empty for a person's ordinary run and for a repair run
+    holds_semaphore: bool = False  # it has a place in the `maxConcurrentClusters` semaphore
     rounds_status: RoundsStatus = field(default_factory=RoundsStatus)
     """The state of the rounds, including the hooks' results.
 

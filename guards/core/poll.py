@@ -33,8 +33,7 @@ class Poll(Memoizing):
     """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
 
     snapshot: Snapshot
-    run_state: RunState
-    """The run state, already updated with this poll."""
+    run_state: RunState  # already updated with this poll
     parameters: Parameters
 
     @property
@@ -98,20 +97,22 @@ class Poll(Memoizing):
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
         """
-        blocked_pools = [
-            pool
-            for pool in self.pools
-            if pool.is_paused
-            or pool.unsupported_strategy_reason
-            or (pool.scope is Scope.WORKERS and self.is_stopped(pool))
-        ]
-        blocked_worker_pools = tuple(pool for pool in blocked_pools if pool.scope is Scope.WORKERS)
-        other_pools = [pool for pool in self.pools if pool not in blocked_pools]
+        blocked_worker_pools = []
+        other_pools = []
+        for pool in self.pools:
+            is_worker_pool = pool.scope is Scope.WORKERS
+            is_blocked = (
+                pool.is_paused or pool.unsupported_strategy_reason or (is_worker_pool and self.is_stopped(pool))
+            )
+            if not is_blocked:
+                other_pools.append(pool)
+            elif is_worker_pool:
+                blocked_worker_pools.append(pool)
 
         are_others_finished = all(_is_finished(self.snapshot, pool) for pool in other_pools)
         if are_others_finished:
             return tuple(pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool))
-        return blocked_worker_pools
+        return tuple(blocked_worker_pools)
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:
@@ -239,7 +240,6 @@ def _compute_available_uids(snapshot: Snapshot) -> frozenset[str]:
 
 
 def find_unavailable_machines(snapshot: Snapshot) -> tuple[Machine, ...]:
-    """Return the snapshot's unavailable machines."""
     return snapshot.memoize(_compute_unavailable_machines)
 
 

@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-CHECK_INTERVAL = timedelta(seconds=5)
-"""The pause between two evaluations of the same health check."""
+CHECK_INTERVAL = timedelta(seconds=5)  # the pause between two evaluations of the same health check
 MAX_CHECK_AGE = timedelta(seconds=30)
 """How long a health check's result stays valid, counted from the start of its evaluation.
 
@@ -30,10 +29,8 @@ class PassingPeriod(NamedTuple):
 class CheckReading:
     """The latest result of one health check."""
 
-    started_at: datetime
-    """The time at which the latest evaluation of the health check began. Its result is no older than this."""
-    seen: str
-    """What the evaluation observed, for status messages."""
+    started_at: datetime  # when the latest evaluation began, so its result is no older
+    seen: str  # what the evaluation observed, for status messages
     passing_since: datetime | None = None
     """When the first of an unbroken series of passing evaluations finished. None if the latest did not pass."""
     server_ahead: timedelta = timedelta(0)
@@ -41,10 +38,8 @@ class CheckReading:
 
     This affects only the times shown in messages.
     """
-    last_passing_period: PassingPeriod | None = None
-    """The latest period in which the health check passed. It is kept after the check fails."""
-    is_failed_read: bool = False
-    """Whether the check's source could not be queried."""
+    last_passing_period: PassingPeriod | None = None  # it is kept after the check fails
+    is_failed_read: bool = False  # the check's source could not be queried
 
     def is_fresh(self, now: datetime) -> bool:
         return now - self.started_at <= MAX_CHECK_AGE

@@ -56,8 +56,7 @@ class Replacement:
 
     If the old Machine is unknown, the new Machine's name is used, or else a placeholder name.
     """
-    pool_key: Annotated[str, stored_as("pool")]
-    """The machine's pool, as `control-plane` or `workers/NAME`."""
+    pool_key: Annotated[str, stored_as("pool")]  # `control-plane` or `workers/NAME`
     cause: Cause
     opened_at: datetime
     removed_machine_name: Annotated[str, stored_as("departed")] = ""
@@ -67,13 +66,10 @@ class Replacement:
     """
     removal_started_at: Annotated[datetime | None, stored_as("departed_at")] = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
-    gone_at: datetime | None = None
-    """The time at which a poll first found that the old Machine no longer exists."""
+    gone_at: datetime | None = None  # when a poll first found that the old Machine no longer exists
     successor_name: Annotated[str, stored_as("successor")] = ""
-    is_in_place: Annotated[bool, stored_as("in_place")] = False
-    """Whether the Machine was updated in place, so that no new Machine was created for it."""
-    is_scale_down: Annotated[bool, stored_as("scale_down")] = False
-    """Whether the old Machine was removed by a scale-down, so that no new Machine replaces it."""
+    is_in_place: Annotated[bool, stored_as("in_place")] = False  # so no new Machine was created
+    is_scale_down: Annotated[bool, stored_as("scale_down")] = False  # so no new Machine replaces the old one
     successor_was_ready: Annotated[bool, stored_as("was_ready")] = False
     """Whether the new Machine's Node has ever been Ready, in which case it may hold data.
 
@@ -107,10 +103,8 @@ class Replacement:
     """When the baseline first worked on this successor. From then on, only DaemonSets and static pods are compared."""
     restart_counts: Annotated[Mapping[str, int], stored_as("restarts")] = field(default_factory=dict, hash=False)
     """How often their containers had restarted by `passed_at`, by `NAMESPACE/POD/CONTAINER`. Zeros are left out."""
-    watched_until: datetime | None = None
-    """When the closed record is forgotten. None until its rollout has finished."""
-    wait_message: Annotated[str, stored_as("waiting_for")] = ""
-    """A description of what the replacement is waiting for, for display only."""
+    watched_until: datetime | None = None  # when the closed record is forgotten; None until its rollout has finished
+    wait_message: Annotated[str, stored_as("waiting_for")] = ""  # for display only
 
     @property
     def awaits_only_workloads(self) -> bool:
@@ -178,7 +172,5 @@ class ReplacementRecords:
 
     If a Machine that may have data on its disks later disappears, a record is created to track its replacement.
     """
-    cluster_uid: str = ""
-    """The Cluster's UID when the records were written. A different live UID indicates a restore from a backup."""
-    passed: tuple[Replacement, ...] = ()
-    """The closed replacements whose successors are looked at again before each permit."""
+    cluster_uid: str = ""  # when the records were written; a different live UID indicates a restore from a backup
+    passed: tuple[Replacement, ...] = ()  # the closed ones whose successors are looked at again before each permit

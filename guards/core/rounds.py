@@ -24,8 +24,7 @@ from guards.shared.stored import stored_as
 
 MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
 """How long a machine may be held after its `beforeMachine` hooks before they must run again."""
-MAX_HOOK_REPEATS = 2
-"""How often a run repeats a machine's before hooks until it asks an operator."""
+MAX_HOOK_REPEATS = 2  # of a machine's before hooks in one run, until it asks an operator
 SIDE_EFFECT_PERIOD = timedelta(minutes=3)
 """How long after the before hooks a new hold still counts as their side effect.
 
@@ -37,16 +36,12 @@ MAX_WORKFLOW_BYTES = 900_000
 
 Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
-WORKFLOW_FULL_KEY = "no-room"
-"""The key of the finding with which a run ends when its Workflow is full."""
-MAX_ROUNDS_BYTES = MAX_WORKFLOW_BYTES - 160_000
-"""The bytes that are left for the rounds, after the templates and the other steps."""
+WORKFLOW_FULL_KEY = "no-room"  # of the finding with which a run ends when its Workflow is full
+MAX_ROUNDS_BYTES = MAX_WORKFLOW_BYTES - 160_000  # what is left after the templates and the other steps
 _BYTES_PER_ROUND = 850
 _BYTES_PER_PHASE = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
-_BYTES_PER_HOOK = 700
-"""The size of a hook with a short result. Each byte of a `beforeMachine` result is stored several times."""
-_BYTES_PER_STORAGE_STEP = 2_200
-"""The size of a built-in storage step with a typical result, such as that of Rook with four OSDs."""
+_BYTES_PER_HOOK = 700  # with a short result; each byte of a `beforeMachine` result is stored several times
+_BYTES_PER_STORAGE_STEP = 2_200  # with a typical result, such as that of Rook with four OSDs
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +54,7 @@ class Round:
 
     number: int
     machine_name: Annotated[str, stored_as("machine")]
-    pool_key: Annotated[str, stored_as("pool")]
-    """The machine's pool: `control-plane` or `workers/NAME`."""
+    pool_key: Annotated[str, stored_as("pool")]  # `control-plane` or `workers/NAME`
     stage: Stage
     stage_started_at: Annotated[datetime | None, stored_as("since")] = None
     """The time when the machine's replacement entered its current stage, such as the soak, by the API server's clock.
@@ -103,16 +97,11 @@ class HookRun:
     round_number: int
     phase: Phase
     hook_names: tuple[str, ...]
-    failure_message: str = ""
-    """The hook that failed, and how; empty if all succeeded."""
-    results: Mapping[str, str] = field(default_factory=dict)
-    """Each hook's output, by hook name."""
-    machine_name: str = ""
-    """The name of the old machine that the hooks were called with."""
-    successor_name: str = ""
-    """The name of the new machine that the hooks were called with."""
-    remedies: tuple[Remedy, ...] = ()
-    """The remedies that the failed hook suggests. Only the built-in storage steps suggest any."""
+    failure_message: str = ""  # the hook that failed, and how; empty if all succeeded
+    results: Mapping[str, str] = field(default_factory=dict)  # each hook's output, by hook name
+    machine_name: str = ""  # the old machine that the hooks were called with
+    successor_name: str = ""  # the new one
+    remedies: tuple[Remedy, ...] = ()  # what the failed hook suggests; only the built-in storage steps suggest any
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,15 +114,12 @@ class Preparation:
     """
 
     round_number: Annotated[int, stored_as("round")]
-    hooks_description: Annotated[str, stored_as("hooks")]
-    """The phases and names of the hooks, for messages."""
+    hooks_description: Annotated[str, stored_as("hooks")]  # their phases and names, for messages
     started_at: Annotated[datetime, stored_as("began_at")]
     hold_measured_since: Annotated[datetime, stored_as("counts_from")]
     """The time from which the next poll adds to `held_duration`. In the future while the machine is not held."""
-    held_duration: Annotated[timedelta, stored_as("held")] = timedelta(0)
-    """The total time for which the machine has been held since these hooks."""
-    repeat_count: Annotated[int, stored_as("repeats")] = 0
-    """How often the hooks have run again because they had become stale."""
+    held_duration: Annotated[timedelta, stored_as("held")] = timedelta(0)  # the total since these hooks
+    repeat_count: Annotated[int, stored_as("repeats")] = 0  # how often the hooks ran again because they were stale
     ended_at: datetime | None = None
     may_have_caused_hold: Annotated[bool, stored_as("disturbed")] = False
     """Whether a hold began while the hooks ran, or within `SIDE_EFFECT_PERIOD`."""
@@ -178,17 +164,12 @@ def describe_suspected_hooks(hooks: str) -> str:
 class RoundsStatus:
     """The state of the rounds, as read from the run's Workflow."""
 
-    is_active: bool = False
-    """Whether rounds are running beside the `control-plane` or `workers` step. If not, no hook can run."""
-    last_started_round_number: int = 0
-    """The number of the latest round that Argo has started."""
+    is_active: bool = False  # rounds run beside the `control-plane` or `workers` step; if not, no hook can run
+    last_started_round_number: int = 0  # the latest that Argo has started
     hook_runs: tuple[HookRun, ...] = ()
-    failed_round_numbers: frozenset[int] = frozenset()
-    """The numbers of the rounds that have failed. They run no further hooks."""
-    template_names: frozenset[str] = frozenset()
-    """The names of the Argo templates that the running Workflow contains. Empty if they are unknown."""
-    is_workflow_full: bool = False
-    """Whether the Workflow object has grown too large for further rounds."""
+    failed_round_numbers: frozenset[int] = frozenset()  # these run no further hooks
+    template_names: frozenset[str] = frozenset()  # the Argo templates of the running Workflow; empty if unknown
+    is_workflow_full: bool = False  # it has grown too large for further rounds
     unscheduled_hook_message: str = ""
     """The hook whose pod has not been scheduled within its timeout, and why. Argo would wait for ever."""
 

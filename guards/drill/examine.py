@@ -91,13 +91,15 @@ class Drill:
 
     def _cluster_row(self, snapshot: Snapshot) -> DrillRow:
         """Return the row that shows whether the cluster has the configured control-plane provider."""
-        mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
-        name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
         poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)
         refusal = next(check_provider(poll), None)
         if refusal:
             return DrillRow("cluster", "bad", str(refusal), next="capi-rollout doctor")
-        return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
+
+        summary = f"read {snapshot.cluster.namespace}/{snapshot.cluster.name} with {len(snapshot.machines)} machines"
+        if self.parameters.enforce:
+            return DrillRow("cluster", "good", f"{summary}; enforce mode")
+        return DrillRow("cluster", "good", f"{summary}; watch mode, which has no preconditions, checks or hooks")
 
     def _precondition_rows(self, snapshot: Snapshot) -> Iterator[DrillRow]:
         """Yield a row for each enabled probe, and for each unmet precondition that needs no probe.

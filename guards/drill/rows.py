@@ -20,7 +20,6 @@ from guards.shared.messages.text import printable
 
 RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
 MAX_ITEM_WIDTH = 36
-_NO_RESULT = ""
 _MIN_COMMAND_INDENT = 4
 _MIN_TEXT_WIDTH = 30
 _MAX_ITEM_CHARS = 200
@@ -31,14 +30,10 @@ _MAX_TEXT_CHARS = 1_500
 class DrillRow:
     """The result of one item of a drill."""
 
-    item: str
-    """What was tried, such as `check ceph` or `afterMachine hook confirm`."""
-    result: Literal["good", "bad", "unknown"]
-    """`unknown` means that it was not tried. That is neither a pass nor a failure."""
-    seen: str
-    """What was done, or why it failed."""
-    next: str = ""
-    """The command to run next, unless the result is `good`."""
+    item: str  # what was tried, such as `check ceph` or `afterMachine hook confirm`
+    result: Literal["good", "bad", "unknown"]  # `unknown`: not tried, which is neither a pass nor a failure
+    seen: str  # what was done, or why it failed
+    next: str = ""  # the command to run next, unless the result is `good`
 
 
 _ROWS = TypeAdapter(list[DrillRow], config={"defer_build": True})
@@ -77,7 +72,7 @@ def format_table_lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple
             command = f"next: {printable(row.next, _MAX_TEXT_CHARS)}"
             # A wrapped command could not be copied, so a long one gets less indentation instead.
             indent_width = max(_MIN_COMMAND_INDENT, width - len(command))
-            yield margin[:indent_width] + command, _NO_RESULT
+            yield margin[:indent_width] + command, ""
 
 
 def _wrap(text: str, width: int) -> list[str]:

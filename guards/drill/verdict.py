@@ -120,7 +120,6 @@ def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
 
 
 def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
-    """Yield a log line for each pod that cannot start."""
     for node in nodes:
         if get_str(node, "type") == "Pod" and get_str(node, "message").startswith(CANNOT_START_PREFIX):
             yield f"{get_str(node, 'displayName')}: {get_str(node, 'message')}"
@@ -130,16 +129,19 @@ def _build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: d
     """Return a row for each trial in the call, or None while one is undecided."""
     trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
     hook_names = hook_names_in_call(parameters.call)
-    known_trials = [trials_by_name[name] for name in hook_names if name in trials_by_name]
-    trials_with_pods = [trial for trial in known_trials if trial.method.has_pod]
-
     pods_by_template = _latest_pod_by_template(nodes)
+
+    trials_with_pods = []
     rows_by_name = {}
-    for trial in trials_with_pods:
+    for name in hook_names:
+        trial = trials_by_name.get(name)
+        if trial is None or not trial.method.has_pod:
+            continue
+        trials_with_pods.append(trial)
         if trial.template not in pods_by_template:
             continue
         if row := _row_from_pod(trial, pods_by_template[trial.template], parameters, now):
-            rows_by_name[trial.name] = row
+            rows_by_name[name] = row
 
     expects_more = _expects_more_results(trials_with_pods, pods_by_template, rows_by_name)
     if expects_more and not _have_trials_ended(nodes, parameters.call):
@@ -164,8 +166,11 @@ def _expects_more_results(
 
 
 def _latest_pod_by_template(nodes: list[Object]) -> dict[str, Object]:
-    pods = [node for node in sort_by_start_time(nodes) if get_str(node, "type") == "Pod"]
-    return {get_str(node, "templateName"): node for node in pods}
+    pods = {}
+    for node in sort_by_start_time(nodes):
+        if get_str(node, "type") == "Pod":
+            pods[get_str(node, "templateName")] = node
+    return pods
 
 
 def _have_trials_ended(nodes: list[Object], call: str) -> bool:
@@ -236,8 +241,9 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
     if get_str(node, "phase") == "Pending":
         return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"
 
-    attempt = "called with dry_run" if trial.method is TrialMethod.CALLED else "its pod started"
-    return f"{attempt}, and failed: {message}", logs_command
+    if trial.method is TrialMethod.CALLED:
+        return f"called with dry_run, and failed: {message}", logs_command
+    return f"its pod started, and failed: {message}", logs_command
 
 
 def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: VerdictParameters) -> tuple[str, str] | None:
@@ -245,8 +251,9 @@ def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: Verdic
     # The API server refused to create the pod.
     if "is forbidden" in message:
         cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
-        command = f"{kubectl} get serviceaccounts" if "service account" in cause else _EXPORT_COMMAND
-        return cause, command
+        if "service account" in cause:
+            return cause, f"{kubectl} get serviceaccounts"
+        return cause, _EXPORT_COMMAND
 
     # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
     hook_kubeconfig = f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}"
@@ -313,8 +320,10 @@ def _submit_flags(workflow: Object) -> tuple[str, ...]:
     entries = get_list(workflow, "spec", "arguments", "parameters")
     arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
 
+    flags = []
     scope = arguments.get("scope")
-    flags = [f"--scope {scope}"] if scope in SCOPES else []
+    if scope in SCOPES:
+        flags.append(f"--scope {scope}")
     flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
 
     machines = arguments.get("repairMachines", "").replace(",", " ").split()

@@ -8,7 +8,6 @@ Source: controllers/k8s/manifest_apply.go in Talos.
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
@@ -69,7 +68,7 @@ def _ignored_edits(before: Successor, after: Successor) -> Iterator[tuple[str, Y
         if (name, path, kind) in _MANIFESTS:
             only_adds = all(item in new for item in old)
         else:
-            only_adds = any(_is_turned_off(settings) for settings in old)
+            only_adds = any(_is_turned_off(settings) for settings in old)  # an add-on that was off has no objects yet
         if not (only_adds and after.is_control_plane):
             yield name, next((node for node in nodes if node.to_python() not in old), None)
 
@@ -80,17 +79,20 @@ def _values(successor: Successor, path: tuple[str, ...], kind: str) -> list[Yaml
     values = []
     if node := rendering.main_document.at("cluster", *path):
         values += node.items() if isinstance(node.value, list) else [node]
-    return values + [document for (its_kind, _), document in rendering.documents.items() if kind and its_kind == kind]
+    for (document_kind, _), document in rendering.documents.items():
+        if kind and document_kind == kind:
+            values.append(document)
+    return values
 
 
-def _without_urls(value: Any) -> Any:
+def _without_urls(value: object) -> object:
     """Leave the URLs out of the CNI's settings, because they are compared as a list of manifests."""
     if isinstance(value, dict):
         return {key: item for key, item in value.items() if key != "urls"}
     return value
 
 
-def _is_turned_off(settings: Any) -> bool:
+def _is_turned_off(settings: object) -> bool:
     if not isinstance(settings, dict):
         return False
     is_other_cni = settings.get("name") in ("none", "custom")

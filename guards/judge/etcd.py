@@ -43,36 +43,39 @@ def etcd_too_old(successor: Successor) -> Iterator[RuleFinding]:
     members = _find_members(successor)
     if not members:
         return
-    own = _etcd_of_successor(successor, members)
+    joining = _etcd_of_successor(successor, members)
     is_offline = successor.members is None
-    if is_offline and members == [own]:
+    if is_offline and members == [joining]:
         return  # the commit changes neither Talos nor etcd
 
+    config = successor.talos_config
+    node = config.spec
     images = images_by_component(successor)
-    image = images.get(ETCD if own.is_pinned else INSTALLER)
-    config = image.config_object if image else successor.talos_config
-    node = image.yaml_node if image else config.spec
+    image = images.get(ETCD if joining.is_pinned else INSTALLER)
+    if image:
+        config = image.config_object
+        node = image.yaml_node
 
     versions = [member.version for member in members if member.version]
-    if own.version is None or len(versions) < len(members):
-        unknown = next(etcd for etcd in (own, *members) if etcd.version is None)
+    if joining.version is None or len(versions) < len(members):
+        unknown = next(etcd for etcd in (joining, *members) if etcd.version is None)
         text = f"whether a new machine can join etcd, because the etcd version of {unknown.origin} is unknown"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, node, text)
         return
-    if own.version >= min(versions):
+    if joining.version >= min(versions):
         return
 
-    older, newer = (f"etcd {major}.{minor}" for major, minor in (own.version, min(versions)))
-    text = f"{own.origin} brings {older}, which cannot join"
+    older, newer = (f"etcd {major}.{minor}" for major, minor in (joining.version, min(versions)))
+    text = f"{joining.origin} brings {older}, which cannot join"
     if is_offline:
         text += f" once every other member runs {newer}, as in the earlier commit. `plan --context` tells if they do"
     else:
         text += f": every member that would remain runs {newer}, so only workers can go back"
-    if not own.is_certain:
+    if not joining.is_certain:
         text += ". That is fine where new machines get a newer Talos"
-    elif ETCD in images and not own.is_pinned:
+    elif ETCD in images and not joining.is_pinned:
         text += ". A pinned etcd image counts only if the members already run it, and this Talos can start it"
-    level = RuleLevel.ERROR if own.is_certain and not is_offline else RuleLevel.WARNING
+    level = RuleLevel.ERROR if joining.is_certain and not is_offline else RuleLevel.WARNING
     yield RuleFinding(level, config, node, text, explicit_waiver_name=f"{successor.pool.name}/etcd", remedy=_REMEDY)
 
 

@@ -52,7 +52,11 @@ def find_os_images(template: ConfigObject, version: str, *, is_live: bool = Fals
         if _is_image_url(field_path, node.value) and (is_live or _is_literal_url(template, node.value)):
             yield from _files_at_url(template, field_path, node)
         elif _is_disk_image(field_path, node.value) and (is_live or is_literal_image(template, node.value)):
-            yield _disk_image(template, field_path, node)
+            image = image_at_address(node.value.replace("docker://", "oci://", 1))
+            is_pulled = not field_path.endswith("customImage")  # Docker may have that image locally
+            yield RequiredImage(
+                role="OS image", config_object=template, yaml_node=node, image=image, is_certain=is_pulled
+            )
 
 
 def _is_literal_url(template: ConfigObject, url: str) -> bool:
@@ -62,12 +66,6 @@ def _is_literal_url(template: ConfigObject, url: str) -> bool:
 
 def _is_disk_image(field_path: str, value: str) -> bool:
     return bool(value and _DISK_IMAGE_FIELD.search(field_path))
-
-
-def _disk_image(template: ConfigObject, field_path: str, node: YamlNode) -> RequiredImage:
-    image = image_at_address(node.value.replace("docker://", "oci://", 1))
-    is_pulled = not field_path.endswith("customImage")  # Docker may have that image locally
-    return RequiredImage(role="OS image", config_object=template, yaml_node=node, image=image, is_certain=is_pulled)
 
 
 def _is_image_url(field_path: str, value: str) -> bool:

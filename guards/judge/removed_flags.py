@@ -31,7 +31,6 @@ _BOOLEANS = {
     **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
 }
 """The spellings that the components accept for the value of a feature gate."""
-_ADMISSION_PLUGIN_FLAGS = ("enable-admission-plugins", "disable-admission-plugins")
 
 # The kubelet does not start with a reserved label. Source: ValidateKubeletFlags in Kubernetes.
 _RESERVED_LABEL = re.compile(r"([-a-z0-9]+\.){0,8}(kubernetes|k8s)\.io/[-\w.]{0,63}")
@@ -83,7 +82,7 @@ class Component:
     is_certain: bool = True  # False if the image's tag shows no Kubernetes version, so that the pool's is assumed
 
 
-class InvalidSetting(NamedTuple):
+class _InvalidSetting(NamedTuple):
     """A setting that keeps a component from starting."""
 
     setting: Setting
@@ -134,28 +133,28 @@ def _make_finding(component: Component, setting: Setting, description: str) -> R
     return RuleFinding(level, setting.config_object, setting.value, text, explicit_waiver_name=waiver_name)
 
 
-def _removed_flags(component: Component) -> Iterator[InvalidSetting]:
+def _removed_flags(component: Component) -> Iterator[_InvalidSetting]:
     for flag in component.flags:
         removed_since = flag_table.REMOVED_FLAGS[component.name].get(flag.name)
         if _is_in_effect(removed_since, component.version):
-            yield InvalidSetting(flag, f"the removed flag {flag.name}")
+            yield _InvalidSetting(flag, f"the removed flag {flag.name}")
 
 
-def _removed_plugins(component: Component) -> Iterator[InvalidSetting]:
+def _removed_plugins(component: Component) -> Iterator[_InvalidSetting]:
     if component.name != API_SERVER:
         return
-    for flag, plugin in _split_flag_values(component, *_ADMISSION_PLUGIN_FLAGS):
+    for flag, plugin in _split_flag_values(component, "enable-admission-plugins", "disable-admission-plugins"):
         if _is_in_effect(flag_table.REMOVED_PLUGINS.get(plugin), component.version):
-            yield InvalidSetting(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
+            yield _InvalidSetting(replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}")
 
 
-def _reserved_labels(component: Component) -> Iterator[InvalidSetting]:
+def _reserved_labels(component: Component) -> Iterator[_InvalidSetting]:
     if component.name != KUBELET:
         return
     for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
         if _is_forbidden_label(key):
-            yield InvalidSetting(flag, f"the reserved label {key} in node-labels")
+            yield _InvalidSetting(flag, f"the reserved label {key} in node-labels")
 
 
 def _is_forbidden_label(label: str) -> bool:
@@ -165,16 +164,18 @@ def _is_forbidden_label(label: str) -> bool:
     return bool(_RESERVED_LABEL.fullmatch(label))
 
 
-def _refused_gates(component: Component) -> Iterator[InvalidSetting]:
+def _refused_gates(component: Component) -> Iterator[_InvalidSetting]:
     """Yield the feature gates that were removed, or that are set against the value to which they are locked."""
     emulated_version = _emulated_version(component)
     for name, gate in _effective_gates(component).items():
         if _is_in_effect(flag_table.REMOVED_GATES.get(name), component.version):
-            yield InvalidSetting(gate.setting, f"the removed feature gate {name}")
+            yield _InvalidSetting(gate.setting, f"the removed feature gate {name}")
         elif emulated_version and _contradicts_lock(gate, emulated_version):
             value = str(gate.is_enabled).lower()
             locked_value = str(not gate.is_enabled).lower()
-            yield InvalidSetting(gate.setting, f"{name}={value}, because that feature gate is locked to {locked_value}")
+            yield _InvalidSetting(
+                gate.setting, f"{name}={value}, because that feature gate is locked to {locked_value}"
+            )
 
 
 def _contradicts_lock(gate: _FeatureGate, version: MinorVersion) -> bool:

@@ -184,9 +184,10 @@ def _runs_on(successor: Successor, component: Component, settings: dict[str, Any
 
 def _image_node(rendering: RenderedConfig, component: Component) -> YamlNode:
     """Return the YAML value that sets the component's image, for its file and line."""
-    if component.kind:
-        document = rendering.documents.get((component.kind, UNNAMED))
-        if document and (image := document.at(*component.path_in_kind, "image")):
+    document = rendering.documents.get((component.kind, UNNAMED))
+    if component.kind and document:
+        image = document.at(*component.path_in_kind, "image")
+        if image:
             return image
     node, _ = rendering.main_document.find_nearest(*component.section, "image")
     return node

@@ -77,7 +77,6 @@ def find_talos_version_node(successor: Successor) -> YamlNode | None:
 
 
 def find_declared_talos(successor: Successor) -> TalosVersion | None:
-    """Return the version that `talosVersion` names."""
     node = find_talos_version_node(successor)
     if node is None:
         return None

@@ -184,7 +184,8 @@ def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
 
     talos = find_running_talos(successor) or find_declared_talos(successor)
     if talos and talos.version not in KUBERNETES_RANGE_BY_TALOS:
-        oldest, newest = min(KUBERNETES_RANGE_BY_TALOS), max(KUBERNETES_RANGE_BY_TALOS)
+        oldest = min(KUBERNETES_RANGE_BY_TALOS)
+        newest = max(KUBERNETES_RANGE_BY_TALOS)
         subjects.append(
             f"which Kubernetes versions Talos {format_minor_version(talos.version)} supports; this release knows "
             f"Talos {format_minor_version(oldest)} to {format_minor_version(newest)}, so read its support matrix"

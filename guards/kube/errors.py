@@ -28,7 +28,9 @@ class KubeError(Exception):
         return super().__str__()
 
     def __str__(self) -> str:
-        return sentences.format_with_remedies(self.cause, self.remedies) if self.remedies else self.cause
+        if not self.remedies:
+            return self.cause
+        return sentences.format_with_remedies(self.cause, self.remedies)
 
 
 class Unreachable(KubeError):

@@ -117,7 +117,7 @@ def parse_cited_rule(reason: str) -> str:
     return match["rule"] if match else ""
 
 
-def convert_run_state(stored: Any) -> Any:
+def convert_run_state(stored: object) -> object:
     """Convert the JSON of a run state that an earlier release stored to the current format.
 
     Release 0.1 wrote `pins` instead of `pinned`. Older releases also stored a single `command` with each wait,
@@ -132,7 +132,7 @@ def convert_run_state(stored: Any) -> Any:
     return stored
 
 
-def _convert_wait(stored: Any) -> Any:
+def _convert_wait(stored: object) -> object:
     """Convert the `command` of a stored wait to a remedy. Return a wait without a command unchanged."""
     if not isinstance(stored, dict) or not stored.get("command"):
         return stored

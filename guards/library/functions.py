@@ -139,7 +139,7 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         parameters = read_parameters(cluster._run_parameters | overrides)
         # The other probes need access that only a run has. The result lists them as not checked.
         prober = None
-        if Probe.REFERENCES in _enabled_probes(parameters):
+        if parameters.enforce and Probe.REFERENCES in parse_probes(parameters.preconditions):
             prober = Prober(api, parameters, [Probe.REFERENCES])
         yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
@@ -171,7 +171,9 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
             if not findings:
                 return verdict.Result(Exit.DONE, moment.describe_settled(poll))
             if is_last_poll:
-                label = f"not settled after {format_duration(limit)}" if limit else "not settled"
+                label = "not settled"
+                if limit:
+                    label += f" after {format_duration(limit)}"
                 return verdict.Result.failed(Exit.TIMED_OUT, *findings, label=label)
 
         time_left = limit - (reader.clock.now() - started_at)
@@ -201,13 +203,7 @@ def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
     """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
     if not parameters.enforce:
         return ()
-    checks = [f"check {check.name}" for check in decode_checks(parameters.checks)]
-    probes = [f"precondition {probe}" for probe in _enabled_probes(parameters) if probe is not Probe.REFERENCES]
-    unique_checks = dict.fromkeys(checks)
-    return ("admission policy", "heartbeats", *unique_checks, *probes)
-
-
-def _enabled_probes(parameters: Parameters) -> list[Probe]:
-    if not parameters.enforce:
-        return []
-    return list(parse_probes(parameters.preconditions))
+    checks = dict.fromkeys(f"check {check.name}" for check in decode_checks(parameters.checks))  # without duplicates
+    enabled_probes = parse_probes(parameters.preconditions)
+    probes = [f"precondition {probe}" for probe in enabled_probes if probe is not Probe.REFERENCES]
+    return ("admission policy", "heartbeats", *checks, *probes)

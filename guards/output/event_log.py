@@ -64,10 +64,9 @@ class EventLog:
         total_shares = sum(SHARES_BY_EVENT_TYPE.values())
         bytes_per_share = (limit - _RESERVED_BYTES) // total_shares
         half_share_bytes = bytes_per_share // 2
-        self._buffers = {
-            event_type: HeadTailBuffer[_Entry](half_share_bytes * share)
-            for event_type, share in SHARES_BY_EVENT_TYPE.items()
-        }
+        self._buffers: dict[str, HeadTailBuffer[_Entry]] = {}
+        for event_type, share in SHARES_BY_EVENT_TYPE.items():
+            self._buffers[event_type] = HeadTailBuffer(half_share_bytes * share)
         self._single_events: dict[str, _Entry] = {}  # the latest of each type that has no share, such as `start`
         self._count = 0
 

@@ -13,8 +13,7 @@ MAX_RUN_LOG_BYTES = 64 * 1024
 Argo keeps outputs in the Workflow object, which it compresses above 1 MiB.
 """
 
-_MARKER_BYTES = 40
-"""Bytes reserved for the line that replaces the omitted lines."""
+_MARKER_BYTES = 40  # reserved for the line that replaces the omitted lines
 
 T = TypeVar("T")
 
@@ -67,5 +66,6 @@ class Timeline(HeadTailBuffer[str]):
         self.append(line, len(line.encode()) + len("\n"))
 
     def text(self) -> str:
-        marker = [f"… lines left out: {self.dropped_count} …"] if self.dropped_count else []
-        return "\n".join(self.items(*marker))
+        if not self.dropped_count:
+            return "\n".join(self.items())
+        return "\n".join(self.items(f"… lines left out: {self.dropped_count} …"))

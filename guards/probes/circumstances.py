@@ -24,14 +24,17 @@ def read_removal_circumstances(
     context: ProbeContext, pool: Pool, machine: Machine, machine_object: Object
 ) -> RemovalCircumstances:
     """Return how this machine would be removed. Raises KubeError."""
+    health_check_names = []
+    for check in context.snapshot.machine_health_checks:
+        if machine.name in check.machine_names:
+            health_check_names.append(check.name)
+
     parameters = context.parameters
     return RemovalCircumstances(
         disk_erasure=_read_erasure(context, get_dict(machine_object, "spec", "infrastructureRef")),
         is_drained=not deletes_nodes_at_once(pool),
         remediation_may_delete=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
-        machine_health_check_names=tuple(
-            check.name for check in context.snapshot.machine_health_checks if machine.name in check.machine_names
-        ),
+        machine_health_check_names=tuple(health_check_names),
     )
 
 

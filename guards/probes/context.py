@@ -114,11 +114,11 @@ class ProbeContext:
             return parse_machine_template(self.pool_object(pool)).infrastructure_ref
         return parse_reference(self.pool_object(pool), *self.adapter_of(pool).infrastructure_path)
 
-    def bootstrap_config_of(self, pool: Pool) -> tuple[str, Object] | None:
-        """Return the kind and spec of the pool's bootstrap configuration, or None if it has no such template."""
+    def bootstrap_config_of(self, pool: Pool) -> Object | None:
+        """Return the spec of the pool's bootstrap configuration, or None if it has no such template."""
         if pool.scope is Scope.CONTROL_PLANE:
             adapter = self.adapter_of(pool)
-            return adapter.bootstrap.name, get_dict(self.pool_object(pool), *adapter.config_path)
+            return get_dict(self.pool_object(pool), *adapter.config_path)
 
         template_ref = parse_machine_template(self.pool_object(pool)).bootstrap_ref
         if not template_ref.name:
@@ -126,7 +126,7 @@ class ProbeContext:
         template = self.find_template(template_ref)
         if template is None:
             return None
-        return template_ref.kind.removesuffix("Template"), get_dict(template, "spec", "template", "spec")
+        return get_dict(template, "spec", "template", "spec")
 
     def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:

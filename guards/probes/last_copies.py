@@ -77,16 +77,15 @@ def _collect_holds(reports: list[StorageReport], contradictions: _NodesByContrad
     holds = []
     # Contradictions come first: if an entry's `disks` setting is wrong, so is the advice of the other holds.
     for contradiction, node_names in contradictions.items():
-        if contradiction.holds_machine:
-            holds += [_contradiction_hold(contradiction, node_name) for node_name in node_names]
+        if not contradiction.holds_machine:
+            continue
+        for node_name in node_names:
+            text = f"Node {node_name} has data, and {contradiction.text}"
+            remedies = contradiction.remedies
+            holds.append(NodeHold(node_name, contradiction.waiver_name, text, remedies=remedies, rule="storage-setup"))
     for report in reports:
         holds += report.node_holds
     return group_by_node(holds)
-
-
-def _contradiction_hold(contradiction: Contradiction, node_name: str) -> NodeHold:
-    text = f"Node {node_name} has data, and {contradiction.text}"
-    return NodeHold(node_name, contradiction.waiver_name, text, remedies=contradiction.remedies, rule="storage-setup")
 
 
 def _report_unreadable_objects(

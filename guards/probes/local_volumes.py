@@ -56,10 +56,12 @@ def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | FailedRead:
     reports = context.read_once(read_storage_reports)
     if isinstance(reports, FailedRead):
         return reports
-    covered_claims = frozenset(volume for report in reports for volume in report.covered_claim_names)
+    covered_claims: set[str] = set()
+    for report in reports:
+        covered_claims.update(report.covered_claim_names)
     policy = VolumePolicy.from_parameters(context.parameters)
     return read_workload_cluster(
-        context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, covered_claims)
+        context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, frozenset(covered_claims))
     )
 
 
@@ -165,5 +167,7 @@ def _was_held_key(pool: Pool) -> tuple[str, str]:
 
 
 def _has_unwaived_failure(outcomes: list[PreconditionOutcome], policy: VolumePolicy) -> bool:
-    failures = [outcome for outcome in outcomes if outcome.status is Status.FAILED]
-    return any(not is_waived(policy.waivers, failure.rule, failure.object_name) for failure in failures)
+    for outcome in outcomes:
+        if outcome.status is Status.FAILED and not is_waived(policy.waivers, outcome.rule, outcome.object_name):
+            return True
+    return False

@@ -108,11 +108,14 @@ def _read_template_spec(context: ProbeContext, pool: Pool, template_ref: Referen
     except Forbidden:
         return _unreadable_template(context, pool, template_ref)
 
-    if template is None or is_deleting(template):
-        state = f"does not exist in namespace {context.namespace}" if template is None else "is being deleted"
-        message = printable(f"{template_ref} {state}, so no replacement can be created", _MAX_MESSAGE_CHARS)
-        return _template_outcome(pool, template_ref, Status.FAILED, message, _creation_remedy(template_ref))
-    return get_dict(template, "spec", "template", "spec")
+    if template is None:
+        state = f"does not exist in namespace {context.namespace}"
+    elif is_deleting(template):
+        state = "is being deleted"
+    else:
+        return get_dict(template, "spec", "template", "spec")
+    message = printable(f"{template_ref} {state}, so no replacement can be created", _MAX_MESSAGE_CHARS)
+    return _template_outcome(pool, template_ref, Status.FAILED, message, _creation_remedy(template_ref))
 
 
 def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Reference) -> PreconditionOutcome:

@@ -90,16 +90,16 @@ def with_members(context: ProbeContext, pool: Pool, successor: Successor) -> Suc
     """Add the etcd members to the next machine of a Talos control plane. Raises the errors of guards.kube.errors."""
     if not (successor.is_control_plane and successor.uses_talos):
         return successor
-    members = [
-        Member(machine.talos_version, read_own_config(context, pool, machine))
-        for machine in members_at_next_join(context.snapshot, pool)
-    ]
+    members = []
+    for machine in members_at_next_join(context.snapshot, pool):
+        members.append(Member(machine.talos_version, read_own_config(context, pool, machine)))
     return replace(successor, members=tuple(members))
 
 
 def read_own_config(context: ProbeContext, pool: Pool, machine: Machine) -> ConfigObject | None:
     """Return the bootstrap configuration of a control-plane machine, or None if it does not exist."""
-    kind, name = context.adapter_of(pool).bootstrap, machine.bootstrap_config_name
+    kind = context.adapter_of(pool).bootstrap
+    name = machine.bootstrap_config_name
     if not name:
         return None
     try:
@@ -127,10 +127,9 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
 
 def _read_bootstrap_config(context: ProbeContext, pool: Pool, source: Pool | Reference) -> ConfigObject | None:
     """Return the pool's bootstrap configuration, named after `source`, the object that contains it."""
-    config = context.bootstrap_config_of(pool)
-    if config is None:
+    spec = context.bootstrap_config_of(pool)
+    if spec is None:
         return None
-    _, spec = config
     return ConfigObject(source.kind, source.name, to_node(spec, NO_LOCATION))
 
 
@@ -202,7 +201,7 @@ def _container_images(deployments: Iterable[Object]) -> list[str]:
     return [get_str(container, "image") for container in containers]
 
 
-class SideroInputs(NamedTuple):
+class _SideroInputs(NamedTuple):
     """What an infrastructure template selects. A field is None or empty if it does not apply or was not read."""
 
     servers: tuple[ConfigObject, ...] | None
@@ -212,10 +211,10 @@ class SideroInputs(NamedTuple):
 
 def _read_sidero_inputs(
     context: ProbeContext, pool: Pool, template: ConfigObject | None, capabilities: Capabilities, *, is_talos: bool
-) -> SideroInputs:
+) -> _SideroInputs:
     """Follow the references of the pool's infrastructure template. Another provider's template has none."""
     if template is None:
-        return SideroInputs(servers=None, server_class=None, environments={})
+        return _SideroInputs(servers=None, server_class=None, environments={})
 
     servers = None
     if is_talos and _may_read_servers(context, capabilities):
@@ -228,7 +227,7 @@ def _read_sidero_inputs(
     environments = {}
     if (servers or server_class) and _has_probe(context, Probe.IMAGES):
         environments = context.read_once(_read_environments)
-    return SideroInputs(servers, server_class, environments)
+    return _SideroInputs(servers, server_class, environments)
 
 
 def _read_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> tuple[ConfigObject, ...] | None:
@@ -245,7 +244,7 @@ def _read_server_class(context: ProbeContext, template: ConfigObject) -> ConfigO
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
     if class_name and not is_pinned:
         with _ignore_inaccessible():
-            classes = _list_sidero_objects(context, "ServerClass")
+            classes = list_sidero_objects(context, "ServerClass")
             return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
     return None
 
@@ -266,7 +265,7 @@ def _has_probe(context: ProbeContext, probe: Probe) -> bool:
 
 def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> Iterator[ConfigObject]:
     """Yield the Server that the template names, or else the usable Servers of its ServerClass."""
-    servers = _list_sidero_objects(context, "Server")
+    servers = list_sidero_objects(context, "Server")
     pinned_name = template.spec.text("serverRef", "name")
     if pinned_name:
         names = [pinned_name]
@@ -286,7 +285,7 @@ def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject
 
 def _server_names_in_class(context: ProbeContext, pool: Pool, class_name: str) -> list[str]:
     """Return the Servers of a ServerClass that the pool uses now, followed by the free ones."""
-    server_class = _list_sidero_objects(context, "ServerClass").get(class_name, {})
+    server_class = list_sidero_objects(context, "ServerClass").get(class_name, {})
     server_by_machine = context.read_once(_servers_by_machine)
     machines = context.snapshot.machines_in_pool(pool)
     pool_servers = {server_by_machine.get(machine.name) for machine in machines}
@@ -297,7 +296,7 @@ def _server_names_in_class(context: ProbeContext, pool: Pool, class_name: str) -
     return [*own_names, *free_names]
 
 
-def _list_sidero_objects(context: ProbeContext, kind: str) -> Mapping[str, Object]:
+def list_sidero_objects(context: ProbeContext, kind: str) -> Mapping[str, Object]:
     return context.list_by_name(context.cluster.discovered(SIDERO_GROUP, kind), CLUSTER_WIDE)
 
 
@@ -320,7 +319,7 @@ def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     """Return the Environments without their kernel arguments, which can hold a token."""
     by_name: Mapping[str, Object] = {}
     with _ignore_inaccessible():
-        by_name = _list_sidero_objects(context, "Environment")
+        by_name = list_sidero_objects(context, "Environment")
 
     environments = {}
     for name, environment in by_name.items():

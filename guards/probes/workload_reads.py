@@ -62,8 +62,9 @@ def failed_read_remedies(context: ProbeContext, failure: FailedRead) -> tuple[Re
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
     if failure.is_timeout:
         return timeout_remedies(failure)
-    text = "connect the cluster" if failure.lacks_kubeconfig else "if access is missing, connect the cluster"
-    return (safe_remedy(text, connect_command_hint(context)),)
+    if failure.lacks_kubeconfig:
+        return (safe_remedy("connect the cluster", connect_command_hint(context)),)
+    return (safe_remedy("if access is missing, connect the cluster", connect_command_hint(context)),)
 
 
 def connect_command_hint(context: ProbeContext) -> str:

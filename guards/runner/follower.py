@@ -14,7 +14,7 @@ contradicts its success, the outcome is unknown.
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Protocol
+from typing import Protocol
 
 from guards.core.verdict import Result
 from guards.exits import Exit
@@ -33,6 +33,7 @@ from guards.kube.argo.step_results import read_steps
 from guards.kube.argo.synchronization import QueuePeriod, in_queue_since
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import get_str
+from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.ports import Object
 from guards.runner.poller import MANAGEMENT_OUTAGE_LIMIT
 from guards.shared.argo.step_names import HOOKS_ENDED_STEP
@@ -43,7 +44,6 @@ POLL_SECONDS = 5.0  # a watch event ends the pause early
 _MAX_REASON_LENGTH = 2_000
 
 REPORT_TEMPLATE = "report"
-_FINAL_PHASES = ("Succeeded", "Failed", "Error")
 
 
 class WorkflowSource(Protocol):
@@ -160,7 +160,7 @@ def _reported_result(workflow: Object) -> Result | None:
     """Return the result that the `report` step has published, or None if the Workflow is still running."""
     phase = get_str(workflow, "status", "phase")
     message = get_str(workflow, "status", "message") or "without a message"
-    if phase not in _FINAL_PHASES:
+    if phase not in FINISHED_PHASES:
         return None
     # A run that ended while it waited for a slot may have no report: `stop` sets a deadline, and Argo does not wait for
     # the report after it.
@@ -207,10 +207,13 @@ def _success_message(workflow: Object) -> str:
     return "the rollout is done"
 
 
-def report_nodes(workflow: Object) -> list[dict[str, Any]]:
+def report_nodes(workflow: Object) -> list[Object]:
     """Return the Argo nodes of each attempt of the `report` exit handler, oldest first.
 
     Their parent Retry node is omitted, because it lacks their message.
     """
-    nodes = (node for node in list_argo_nodes(workflow) if get_str(node, "templateName") == REPORT_TEMPLATE)
-    return sort_by_start_time(node for node in nodes if get_str(node, "type") != "Retry")
+    attempts = []
+    for node in list_argo_nodes(workflow):
+        if get_str(node, "templateName") == REPORT_TEMPLATE and get_str(node, "type") != "Retry":
+            attempts.append(node)
+    return sort_by_start_time(attempts)

@@ -24,7 +24,6 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import current_notifications
 from guards.core.rollout.messages.notifications import Message, result_message
 from guards.core.rollout.messages.status import describe_up_to_date
-from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
@@ -175,7 +174,9 @@ def send_final_notification(  # noqa: PLR0913 - `report` has each of these, or N
     Nothing is sent if the run had nothing to do, or if an earlier step has delivered it. `lease_state` is None if the
     Lease is unreadable.
     """
-    run_state = _stored_run_state(lease_state, parameters)
+    run_state = None  # what this run's earlier steps have stored
+    if lease_state is not None and lease_state.saved_by_run_uid == parameters.workflow_uid:
+        run_state = lease_state.run_state
     message = result_message(parameters, result, clock.now(), run_state, poll)
     had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
     if had_nothing_to_do:
@@ -220,13 +221,6 @@ def _send_until_deadline(clock: Clock, receiver: Receiver, alert: Message, *, is
             return "" if is_confirmed else f"notification not sent: {error}"
         clock.wait(_FINAL_RETRY_SECONDS)
         alert = replace(alert, repeat=not is_confirmed)
-
-
-def _stored_run_state(lease_state: LeaseState | None, parameters: Parameters) -> RunState | None:
-    """Return the state that this run's earlier steps have stored, if any."""
-    if lease_state is None or lease_state.saved_by_run_uid != parameters.workflow_uid:
-        return None
-    return lease_state.run_state
 
 
 def _loses_messages(receiver: Receiver) -> bool:
@@ -275,7 +269,9 @@ class SecretUrl:
             return f"{self.service_name} cannot be reached{route} ({describe_failure_kind(error)})"
         finally:
             transport.close()
-        return None if 200 <= response.status < 300 else f"{self.service_name} answered {response.status}"
+        if 200 <= response.status < 300:
+            return None
+        return f"{self.service_name} answered {response.status}"
 
     def _read_file(self, name: str) -> str:
         path = self.mount_path / name

@@ -35,8 +35,6 @@ from guards.shared.messages.remedies import new_run_remedy
 
 @dataclass
 class OwnWorkflowReader:
-    """A reader of the Workflow that this pod belongs to."""
-
     cluster: ManagementCluster
     session: LeaseSession
     is_unreadable: bool = False

@@ -153,7 +153,8 @@ class Poller:
         fresh_snapshot = self.observer.poll(kinds_to_relist)
         # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
         # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
-        has_gap = snapshot.follows_observation_gap or _has_readiness_changed(snapshot, fresh_snapshot)
+        has_readiness_changed = _ready_times_by_machine(fresh_snapshot) != _ready_times_by_machine(snapshot)
+        has_gap = snapshot.follows_observation_gap or has_readiness_changed
         return prober.carry_results_over(snapshot, replace(fresh_snapshot, follows_observation_gap=has_gap))
 
     def _note_failure(self, error: KubeError) -> None:
@@ -168,10 +169,6 @@ class Poller:
             all_failed_alike = self._outage_exit_codes == {error.exit}
             exit_code = error.exit if all_failed_alike else Exit.UNREACHABLE
             raise OutageTooLong(f"no successful poll for {limit}: {error}", exit_code) from error
-
-
-def _has_readiness_changed(earlier: Snapshot, later: Snapshot) -> bool:
-    return _ready_times_by_machine(later) != _ready_times_by_machine(earlier)
 
 
 def _ready_times_by_machine(snapshot: Snapshot) -> dict[str, datetime | None]:

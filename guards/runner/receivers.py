@@ -1,14 +1,21 @@
 """Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing.
 
 `build_request` picks the receiver's function from `REQUEST_BUILDERS`, and adds the headers for the login and the
-signature. To add a receiver, add a member to `guards.parameters.Notify`, and its function to that table.
+signature.
 
-The generic webhook gets the message's fields as JSON. The other receivers get a title and a text for people, and differ
-in how the text is escaped, how a command is marked as code, and how long the text may be. Its layout is:
+The generic webhook gets JSON for programs. The other receivers get a title and a text for people, and differ in how the
+text is escaped, how a command is marked as code, and how long the text may be. Its layout is:
 
     CAUSE
     Instruction of the first remedy:
     COMMAND
+
+To add a receiver:
+
+1. Add a member to `Notify` in guards/parameters.py, and its function to `REQUEST_BUILDERS`.
+2. Name it in the lists that are kept by hand: in workflows/site/sections/installation.py, workflows/init/text.py,
+   rollout.yaml and docs/alerts.md. Then run scripts/fix for the schema and docs/configuration.md.
+3. Give it a URL in `URLS` of tests/guards/runner/notify/test_receivers.py, and write its golden file with REWRITE=1.
 """
 
 import base64
@@ -154,7 +161,10 @@ def _with_wait_argument(url: str) -> str:
 
 
 def _webhook_request(url: str, message: Message) -> HttpRequest:
-    """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
+    """Build a generic webhook request, with the fields that docs/configuration.md#webhooks lists.
+
+    It leaves out the message's `cause`, `advice` and `is_deliberate`, and adds `remedies`.
+    """
     body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice", "is_deliberate")}
     body["at"] = message.at.isoformat()
     body["remedies"] = [remedy_to_json(remedy) for remedy in message.remedies]

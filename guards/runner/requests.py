@@ -141,7 +141,9 @@ def with_missed_ending(
 def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_at: datetime) -> datetime:
     """Return when a deleted run last renewed the Lease, so that a commit during the run counts as stopped too."""
     lease = cluster.get(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
-    renewed_at = get_time(lease, "spec", "renewTime") if read_holder(lease) else None
+    if not read_holder(lease):
+        return last_seen_at
+    renewed_at = get_time(lease, "spec", "renewTime")
     return max(last_seen_at, renewed_at or last_seen_at)
 
 

@@ -144,8 +144,11 @@ def _follow_round(
         elif round_.abandoned_reason:
             return _not_complete(round_.abandoned_reason)
         elif round_.is_finished and parameters.chained:
-            # This observation may already show the next round.
-            return _wait_after_completed_round(round_, chain([observation], observations), clock, journal, parameters)
+            journal.log_new_lines(clock.now(), f"{round_.machine_name}: complete; waiting for the next machine")
+            remaining = chain([observation], observations)  # this observation may already show the next round
+            next_result = _wait_for_next_round(remaining, round_.number, journal, parameters)
+            # The pod succeeds whether or not another round follows.
+            return Result(Exit.DONE, f"{round_.machine_name}: complete; {next_result.sentence}")
         elif _must_pod_end(round_, parameters):
             journal.write_outputs(_hook_call_outputs(round_))
             return Result(Exit.DONE, f"{round_.machine_name}: {parameters.stage} has ended")
@@ -159,19 +162,6 @@ def _follow_round(
 
 def _not_complete(reason: str) -> Result:
     return Result(Exit.REFUSED, f"not complete: {reason}")
-
-
-def _wait_after_completed_round(
-    completed: Round,
-    observations: Iterator[_RoundsObservation],
-    clock: Clock,
-    journal: Journal,
-    parameters: RoundParameters,
-) -> Result:
-    """Wait for the round after a completed one. The pod succeeds whether or not another round follows."""
-    journal.log_new_lines(clock.now(), f"{completed.machine_name}: complete; waiting for the next machine")
-    next_result = _wait_for_next_round(observations, completed.number, journal, parameters)
-    return Result(Exit.DONE, f"{completed.machine_name}: complete; {next_result.sentence}")
 
 
 def _must_pod_end(round_: Round, parameters: RoundParameters) -> bool:

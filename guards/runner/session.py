@@ -45,7 +45,7 @@ from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits_in_lease
 from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
-from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
@@ -97,10 +97,10 @@ class LeaseSession:
 
     def remediation_summary(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        remediations = self.lock.lease_state.remediations
-        actions = [
-            str(remediation) for remediation in remediations if remediation.run_uid == self.parameters.workflow_uid
-        ]
+        actions = []
+        for remediation in self.lock.lease_state.remediations:
+            if remediation.run_uid == self.parameters.workflow_uid:
+                actions.append(str(remediation))
         return f"this run did: {', '.join(actions)}" if actions else ""
 
     def inherit_lease_state(self, stored: LeaseState) -> None:
@@ -242,7 +242,7 @@ class LeaseSession:
         if self.lock.is_held or self.lock.lost_reason:
             return
         try:
-            workflow = self._fetch_workflow()
+            workflow = self._cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
             self.argo_deadline = read_active_deadline(workflow)
             # Only a run's first pod may start afresh. If a later pod finds the Lease deleted or taken over, it cannot
             # know what has happened meanwhile.
@@ -258,10 +258,6 @@ class LeaseSession:
             self._note_problem(f"{problem}; remediation is suspended until it is acquired")
         else:
             self._inherited_last_copies = self.lock.lease_state.last_copy_names
-
-    def _fetch_workflow(self) -> Object:
-        parameters = self.parameters
-        return self._cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
     def _note_problem(self, problem: str) -> None:
         """Keep the problem for `not_held_reason`, and log it unless it repeats the last one."""

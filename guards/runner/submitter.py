@@ -41,7 +41,7 @@ _RETRY_NUMBER = re.compile(r"\(\d+\)$")
 """What Argo appends to a node's name for each pod. The item of a loop is `(INDEX:VALUE)`, and does not match."""
 
 
-class SubmitRefused(Exception):
+class _SubmitRefused(Exception):
     """No run may be started."""
 
     def __init__(self, code: Exit, cause: Finding) -> None:
@@ -52,7 +52,7 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
     """Start the run unless an earlier pod of this step has, wait for it, and write the step's outputs."""
     try:
         result = _start_and_follow(cluster, clock, journal, parameters)
-    except SubmitRefused as refused:
+    except _SubmitRefused as refused:
         result = refused.result
     except Forbidden as error:
         fix = safe_remedy(
@@ -138,7 +138,7 @@ def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters
             f"{parameters.cluster_name}, so the run would wait for it for ever"
         )
         fix = safe_remedy("move the mutex to the templates that need it, and keep the rollout outside them")
-        raise SubmitRefused(Exit.USAGE, Finding(rule="", text=cause, remedies=(fix,)))
+        raise _SubmitRefused(Exit.USAGE, Finding(rule="", text=cause, remedies=(fix,)))
 
 
 def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
@@ -149,12 +149,12 @@ def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> 
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:
         finding = Finding(rule="", text=f"there is no {description}", remedies=apply_overlay)
-        raise SubmitRefused(Exit.CONTRACT, finding) from error
+        raise _SubmitRefused(Exit.CONTRACT, finding) from error
     if undeclared_names := find_undeclared_arguments(template, parameters.arguments):
         cause = (
             f"the {description} has no parameter {', '.join(undeclared_names)}: it was exported by a different release"
         )
-        raise SubmitRefused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
+        raise _SubmitRefused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
     return template
 
 

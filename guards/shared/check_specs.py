@@ -31,8 +31,7 @@ class ObjectCheck:
     """
     name: str = ""
     selector: str = ""
-    secret: str = ""
-    """The name of the Secret with the workload cluster's kubeconfig. Empty to read the management cluster."""
+    secret: str = ""  # has the workload cluster's kubeconfig; empty to read the management cluster
     allow_empty: bool = False
     """Whether the check passes if no objects match it.
 
@@ -55,8 +54,7 @@ class PrometheusCheck:
 
     The Secret can hold either `token`, or `username` and `password`. It can also hold `ca.crt`. All keys are optional.
     """
-    tenant: str = ""
-    """The value of the header X-Scope-OrgID. If empty, the header is not sent."""
+    tenant: str = ""  # the value of the header X-Scope-OrgID, which is not sent if this is empty
 
     def __post_init__(self) -> None:
         if self.tenant and not re.fullmatch(TENANT_PATTERN, self.tenant):
@@ -71,8 +69,7 @@ class LinstorCheck:
     """
 
     linstor_namespace: str
-    secret: str
-    """The name of the Secret with the workload cluster's kubeconfig."""
+    secret: str  # has the workload cluster's kubeconfig
     may_be_missing: str = ""
     """The volumes of which LINSTOR need not report any replica with a disk, as patterns with commas between them."""
 
@@ -90,13 +87,10 @@ class Check:
     """One health check: what it reads, for which pools, and how long it must pass."""
 
     name: str
-    stable_seconds: int
-    """How long the check must pass without interruption (`stableFor`)."""
+    stable_seconds: int  # how long the check must pass without interruption (`stableFor`)
     source: ObjectCheck | PrometheusCheck | LinstorCheck
-    pool: str = ""
-    """The pool to which the check applies: `control-plane` or `workers/NAME`. Empty if it applies to all pools."""
-    skip_for_repair: bool = False
-    """Whether a broken machine may be replaced although this check fails."""
+    pool: str = ""  # `control-plane` or `workers/NAME`; empty if the check applies to all pools
+    skip_for_repair: bool = False  # a broken machine may be replaced although this check fails
 
     @property
     def key(self) -> str:
@@ -131,7 +125,7 @@ def escape_substitutions(json_text: str) -> str:
     return re.sub(r"\{(?=\{)|\$", to_json_escape, json_text)
 
 
-def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _without_defaults(pairs: list[tuple[str, object]]) -> dict[str, object]:
     """Drop the fields that are "" or False. A zero, as in `stable_seconds`, is a real value and stays."""
     return {name: value for name, value in pairs if value != "" and value is not False}
 

@@ -18,8 +18,7 @@ class Selector:
     """
 
     match_labels: Mapping[str, str]
-    match_expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()
-    """The selector's `matchExpressions`, each as (key, operator, values)."""
+    match_expressions: tuple[tuple[str, str, tuple[str, ...]], ...] = ()  # each as (key, operator, values)
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         if any(labels.get(key) != value for key, value in self.match_labels.items()):

@@ -87,7 +87,7 @@ class YamlNode:
         return self if unchanged else YamlNode(content, self.place)
 
 
-def _child(value: Any, key: str | int) -> YamlNode | None:
+def _child(value: object, key: str | int) -> YamlNode | None:
     """Return the entry of a mapping or the item of a list, or None if `value` has no such key or index."""
     if isinstance(value, dict):
         entry: YamlNode | None = value.get(key)
@@ -98,7 +98,7 @@ def _child(value: Any, key: str | int) -> YamlNode | None:
     return None
 
 
-def to_node(content: Any, place: SourceLocation) -> YamlNode:
+def to_node(content: object, place: SourceLocation) -> YamlNode:
     """Convert plain data to nodes that all have the same source location."""
     if isinstance(content, dict):
         return YamlNode({key: to_node(value, place) for key, value in content.items()}, place)

@@ -65,14 +65,14 @@ def parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
     for field, info in model.model_fields.items():
         choices: tuple[str, ...] = ()
         if isinstance(info.annotation, type) and issubclass(info.annotation, StrEnum):
-            choices = tuple(info.annotation)
+            choices = tuple(str(choice) for choice in info.annotation)
         extra: Any = info.json_schema_extra or {}
         specs.append(
             ParameterSpec(
                 name=to_camel(field),
                 field_name=field,
                 default=None if info.is_required() else str(info.default),
-                choices=tuple(str(choice) for choice in choices),
+                choices=choices,
                 help=info.description or "",
                 is_set_by_template=bool(extra.get("own")),
             )

@@ -48,7 +48,7 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
         raise ValueError(str(error)) from error
 
 
-def _to_parameter_text(name: str, value: Any) -> Any:
+def _to_parameter_text(name: str, value: object) -> object:
     """Convert a list or mapping, such as `checks`, to the text of that run parameter. Leave other values unchanged."""
     match name, value:
         case "windows", list():
@@ -92,5 +92,7 @@ def _with_snake_case_keys(entry: dict[str, Any]) -> dict[str, Any]:
     """Convert an entry's keys from camelCase to snake_case, including those in a check's nested `source`."""
     converted = {}
     for key, value in entry.items():
-        converted[to_snake(key)] = _with_snake_case_keys(value) if key == "source" else value
+        if key == "source":
+            value = _with_snake_case_keys(value)
+        converted[to_snake(key)] = value
     return converted

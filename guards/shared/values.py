@@ -27,8 +27,7 @@ class Reference:
     group: str
     kind: str
     name: str
-    api_version: str = field(default="", compare=False)
-    """The API version, if the reference has one, as an ObjectReference does. Ignored in comparisons."""
+    api_version: str = field(default="", compare=False)  # only an ObjectReference has one
 
     def __str__(self) -> str:
         text = f"{self.kind} {self.name}".strip()
@@ -44,10 +43,8 @@ class Reference:
 class Boot:
     """The current boot of the host on which a pod runs. All pods of that host see the same one."""
 
-    id: str
-    """The kernel's random boot ID."""
-    at: datetime
-    """The time of the boot according to the pod's monotonic clock, so setting the host's clock does not change it."""
+    id: str  # the kernel's random boot ID
+    at: datetime  # by the pod's monotonic clock, so setting the host's clock does not change it
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,13 +52,10 @@ class TalosInstallation:
     """The identity that a Talos host reports at an address: its hardware, its installation and its current boot."""
 
     address: str
-    host_uuid: str
-    """The host's UUID. Every installation on that host reports it."""
-    node_identity: str
-    """Talos's node identity, which survives a reboot but not a wipe."""
+    host_uuid: str  # every installation on that host reports it
+    node_identity: str  # survives a reboot, but not a wipe
     talos_version: str
-    boot_time: int
-    """The kernel's boot time in Unix seconds."""
+    boot_time: int  # in Unix seconds
 
     def runs_on(self, server: str) -> bool:
         """Return whether this is the host of the Sidero Server with this name. A Server is named after its UUID."""
@@ -84,13 +78,7 @@ class MachineDeletion:
     """The deletion state of one Machine whose provider removes the etcd member in a pre-terminate hook."""
 
     machine_name: str
-    stage: DeletionStage | None
-    """What the Machine's deletion is waiting for, such as `drain`.
-
-    None if the Machine is not being deleted, or if no DeletionStage applies.
-    """
+    stage: DeletionStage | None  # None if the Machine is not being deleted, or if no stage applies
     detail: str
-    unsafe_reason: str
-    """The reason why deleting this Machine now would not remove its etcd member safely. Empty if it would."""
-    drain_can_block_forever: bool
-    """True if the Machine has a Node and no drain timeout, so that its drain can block indefinitely."""
+    unsafe_reason: str  # why deleting this Machine now would not remove its etcd member safely; empty if it would
+    drain_can_block_forever: bool  # the Machine has a Node and no drain timeout

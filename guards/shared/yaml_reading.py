@@ -38,7 +38,7 @@ _TYPES_BY_TAG: dict[str, tuple[type, ...]] = {
 }
 _MAX_QUOTED_CHARS = 40  # of an invalid value in an error message
 
-_CONSTANTS: dict[str, Any] = {
+_CONSTANTS: dict[str, bool | None] = {
     **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
     **dict.fromkeys(("yes", "Yes", "YES", "on", "On", "ON", "true", "True", "TRUE"), True),
     **dict.fromkeys(("no", "No", "NO", "off", "Off", "OFF", "false", "False", "FALSE"), False),
@@ -158,7 +158,7 @@ class _DocumentBuilder:
             self._anchors[event.anchor] = _Anchor(node, size=self.size - size_before)
         return node
 
-    def _resolve_alias(self, event: Any) -> YamlNode:
+    def _resolve_alias(self, event: yaml.AliasEvent) -> YamlNode:
         """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
             raise _syntax_error(event, "undefined alias")
@@ -203,7 +203,7 @@ class _DocumentBuilder:
             entries = defaults.value | entries  # explicit keys and earlier merges take precedence
         return entries
 
-    def _read_key(self, event: Any) -> str:
+    def _read_key(self, event: yaml.Event) -> str:
         """Return a mapping's key as text. A key can itself be an alias, or define an anchor."""
         if isinstance(event, yaml.AliasEvent):
             value = self._resolve_alias(event).value
@@ -217,7 +217,7 @@ class _DocumentBuilder:
         return str(event.value)
 
 
-def _mappings_to_merge(key_event: Any, value: YamlNode) -> list[YamlNode]:
+def _mappings_to_merge(key_event: yaml.ScalarEvent, value: YamlNode) -> list[YamlNode]:
     """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
     nodes = value.value if isinstance(value.value, list) else [value]
     if not all(isinstance(node.value, dict) for node in nodes):
@@ -225,7 +225,7 @@ def _mappings_to_merge(key_event: Any, value: YamlNode) -> list[YamlNode]:
     return nodes
 
 
-def _build_scalar(event: Any, place: SourceLocation) -> YamlNode:
+def _build_scalar(event: yaml.ScalarEvent, place: SourceLocation) -> YamlNode:
     value = _scalar_value(event)
     raw_text = ""
     if event.tag is None and isinstance(value, bool | int | float):
@@ -233,12 +233,12 @@ def _build_scalar(event: Any, place: SourceLocation) -> YamlNode:
     return YamlNode(value, place, style=event.style or "", raw_text=raw_text, tag=_tag_to_keep(event.tag))
 
 
-def _is_plain(event: Any) -> bool:
+def _is_plain(event: yaml.ScalarEvent) -> bool:
     """Return whether a scalar event is unquoted, so that YAML infers its type from its text."""
     return bool(event.implicit[0])
 
 
-def _scalar_value(event: Any) -> Any:
+def _scalar_value(event: yaml.ScalarEvent) -> object:
     """Return the Python value of a scalar event, according to its tag and its quoting."""
     if event.tag is None:
         return parse_plain_scalar(event.value) if _is_plain(event) else _scalar_text(event)
@@ -283,7 +283,7 @@ def parse_plain_scalar(text: str) -> Any:
     return text
 
 
-def _parse_integer(text: str) -> Any:
+def _parse_integer(text: str) -> int | str:
     """Parse an integer, where a leading zero means octal. Return the text itself if it is invalid, such as `09`."""
     digits = text.replace("_", "")
     try:

@@ -48,8 +48,6 @@ class QuorumLoss:
 
 
 class Etcd:
-    """The simulated etcd cluster: its members, leader, alarms and first loss of quorum."""
-
     def __init__(self, uid: Callable[[str, str], str], now: Callable[[], datetime]) -> None:
         self.members: list[EtcdMember] = []
         self.leader_id = _NO_LEADER

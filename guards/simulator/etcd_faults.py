@@ -50,7 +50,6 @@ def raise_alarm(world: World, name: str, alarm: str = "NOSPACE") -> None:
 
 
 def report_no_leader(world: World, name: str, *, value: bool = True) -> None:
-    """Make the etcd member report that it has no leader."""
     get_machine(world, name).talos_api_faults.reports_no_leader = value
 
 

@@ -54,7 +54,6 @@ def fail_talos_api(world: World, name: str, why: NoAnswerReason | None) -> None:
 
 
 def misreport_hostname(world: World, name: str, hostname: str) -> None:
-    """Make the machine's Talos API report a different hostname."""
     get_machine(world, name).talos_api_faults.hostname_override = hostname
 
 
@@ -91,7 +90,6 @@ def cut_workload_api(world: World) -> None:
 
 
 def restore_workload_api(world: World) -> None:
-    """Restore Cluster API's connection to the workload API."""
     cluster = world.cluster
     cluster.contact_lost_at = None
     if cluster.remote_connection_probe.status != "True":
@@ -161,8 +159,9 @@ def pause(world: World, kind: str, name: str) -> None:
     else:
         record.annotations[PAUSED_ANNOTATION] = "true"
     world.touch(record)
-    for machine in filter(world.is_paused, world.machines()):
-        machine_status.update_machine_status(world, machine)
+    for machine in world.machines():
+        if world.is_paused(machine):
+            machine_status.update_machine_status(world, machine)
 
 
 def resume(world: World, kind: str, name: str) -> None:

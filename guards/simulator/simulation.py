@@ -218,11 +218,8 @@ class Simulation(World):
 
     # Argo
 
-    def put_workflow(self, name: str, uid: str, phase: str = "Running", nodes: Mapping[str, Any] | None = None) -> None:
-        """Create or update a simulated Argo Workflow.
-
-        If one exists with this name but another UID, replace it with a new object.
-        """
+    def put_workflow(self, name: str, uid: str, phase: str = "Running", nodes: Object | None = None) -> None:
+        """Create or update a Workflow. One that has this name but another UID is replaced with a new object."""
         record = self.find("Workflow", name)
         if not isinstance(record, StoredObject) or record.uid != uid:
             record = StoredObject(
@@ -326,10 +323,7 @@ class Simulation(World):
         return rendered
 
     def _render(self, record: ObjectRecord) -> Object:
-        """Convert the simulator's record to a Kubernetes API object.
-
-        The conversion is cached for each resourceVersion. The caller gets shallow copies of metadata, spec and status.
-        """
+        """Return the API object, cached by resourceVersion, with shallow copies of its metadata, spec and status."""
         if isinstance(record, StoredObject):
             group, version = UNMANAGED_KIND_VERSIONS[record.kind]
             return render_stored(record, f"{group}/{version}")

@@ -75,10 +75,16 @@ class ClusterState(ABC):
 
     def schedule_reconcile(self, pool: PoolRecord) -> None:
         """Schedule a reconcile of the pool, because an object that its controller watches has changed."""
-        if pool.name not in self._pending_reconciles:
-            self._pending_reconciles.add(pool.name)
-            latency = self._random.uniform(*self.timings.latency)
-            self.engine.after(latency, lambda: self._run_pending_reconcile(pool))
+        if pool.name in self._pending_reconciles:
+            return
+
+        def run_pending() -> None:
+            self._pending_reconciles.discard(pool.name)
+            self.reconcile(pool)
+
+        self._pending_reconciles.add(pool.name)
+        latency = self._random.uniform(*self.timings.latency)
+        self.engine.after(latency, run_pending)
 
     def requeue(self, pool: PoolRecord, seconds: float) -> None:
         """Retry a failed reconcile after `seconds`. This replaces a pending retry."""
@@ -90,10 +96,6 @@ class ClusterState(ABC):
                 self.reconcile(pool)
 
         self.engine.after(seconds, retry)
-
-    def _run_pending_reconcile(self, pool: PoolRecord) -> None:
-        self._pending_reconciles.discard(pool.name)
-        self.reconcile(pool)
 
     @property
     def workload_reachable(self) -> bool:

@@ -42,7 +42,7 @@ class StoredObject(ObjectRecord):
 
 def create(world: ClusterState, kind: Kind, version: str, namespace: str, body: Object) -> StoredObject:
     """Store a new object and fill in its server-set fields. Raise Conflict if the name is taken."""
-    metadata = validate_object(kind, version, namespace, body)
+    metadata = _validate_object(kind, version, namespace, body)
     if "resourceVersion" in metadata:
         raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")
     name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
@@ -74,7 +74,7 @@ def update(world: ClusterState, kind: Kind, version: str, record: StoredObject, 
 
 def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -> None:
     """Raise Invalid for a malformed update, and Conflict for a stale one."""
-    metadata = validate_object(kind, version, record.namespace, body)
+    metadata = _validate_object(kind, version, record.namespace, body)
     sent_version = metadata.get("resourceVersion")
     if not isinstance(sent_version, str) or not sent_version:
         raise Invalid(
@@ -106,7 +106,7 @@ def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObje
     return record
 
 
-def validate_object(kind: Kind, version: str, namespace: str, body: Object) -> Object:
+def _validate_object(kind: Kind, version: str, namespace: str, body: Object) -> Object:
     """Validate an object as the API server does and return its metadata. Raise Invalid with the reason otherwise."""
     metadata = body.get("metadata")
     if not isinstance(metadata, dict):

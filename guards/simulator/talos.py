@@ -44,10 +44,9 @@ _ERROR_TEXTS = {
 
 
 class SimulatedTalos:
-    """A simulated Talos API client that implements the TalosMachines interface.
+    """Implements TalosMachines. The faults of a single machine are in `MachineRecord.talos_api_faults`.
 
     Set `roles`, `not_after` or `credential_error` for credential faults.
-    Per-machine faults are in `MachineRecord.talos_api_faults`.
     """
 
     def __init__(self, world: World) -> None:

@@ -26,7 +26,9 @@ class Volume:
     def degraded_message(self) -> str:
         """What a health check reports while a copy is missing. Empty if none is."""
         copies = len(self._copy_holders)
-        return f"{copies} of {self.desired_copy_count} copies are complete" if copies < self.desired_copy_count else ""
+        if copies >= self.desired_copy_count:
+            return ""
+        return f"{copies} of {self.desired_copy_count} copies are complete"
 
     def _track_copies(self) -> None:
         """Drop the copies of deleted machines, and start a rebuild on each new machine that is in service."""

@@ -78,14 +78,7 @@ class World(ClusterState):
 
         self.cluster = _create_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self._create_pools(control_planes, workers, version)
-
-        if provider in PRE_TERMINATE_HOOKS:
-            add_pre_terminate_hooks(self, self.machines(self.control_plane), PRE_TERMINATE_HOOKS[provider])
-            self.admission.gates_delete = True
-            self.admission.pre_terminate_hook = PRE_TERMINATE_HOOKS[provider]
-        if provider == KUBEADM:
-            # Write the conditions now. The queued reconciles are dated before the last machine was created.
-            self.reconcile(self.control_plane)
+        self._start_provider()
         if enforce:
             permits.install_gate(self)
 
@@ -100,6 +93,17 @@ class World(ClusterState):
         for name, replicas in workers.items():
             pool = _create_pool(self, "MachineDeployment", name, replicas, replace(template, config=f"{name}-1"))
             _create_machines(self, pool, owner=create_machine_set(self, pool, replicas))
+
+    def _start_provider(self) -> None:
+        """Leave on the control plane what its provider would have written by now."""
+        hook = PRE_TERMINATE_HOOKS.get(self.provider)
+        if hook:
+            add_pre_terminate_hooks(self, self.machines(self.control_plane), hook)
+            self.admission.gates_delete = True
+            self.admission.pre_terminate_hook = hook
+        if self.provider == KUBEADM:
+            # Write the conditions now. The queued reconciles are dated before the last machine was created.
+            self.reconcile(self.control_plane)
 
     # Time and controllers
 
@@ -217,8 +221,8 @@ class World(ClusterState):
     def count_down_replicas(self, scope: str) -> int:
         """Return how many replicas of the control plane or of the workers are down, whatever the API reports."""
         replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
-        machines = [machine for machine in self.machines() if machine.pool.scope == scope]
-        return replicas - sum(machine.is_serving for machine in machines)
+        serving = sum(machine.is_serving for machine in self.machines() if machine.pool.scope == scope)
+        return replicas - serving
 
 
 def _create_cluster(world: ClusterState, name: str, control_plane: str) -> ClusterRecord:

@@ -67,8 +67,8 @@ def _error_result(error: KubeError | UnreadableLease) -> Result:
 def run_step(verb: str, environment: Environment, parameters: Parameters) -> Result:
     """Run one step to completion and return its result.
 
-    `verb` is "preflight", "control-plane", "workers", "wait" or "report"; any other raises `KeyError`. "control-plane"
-    and "workers" block until their machines are replaced or a rule fails, which can take hours of `environment.clock`.
+    `verb` is a key of `STEPS`; any other raises `KeyError`. "control-plane" and "workers" block until their machines
+    are replaced or a rule fails, which can take hours of `environment.clock`.
 
     Kubernetes API errors are returned as a `Result`, not raised. `Result.sentence` ends with the commands that pause
     the rollout, if there are any; `Result.reason` is the message without them.

@@ -134,8 +134,9 @@ def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -
     if result.decision is Decision.CONVERGED:
         # A Node can look Ready after it has failed, so success needs recent kubelet heartbeats.
         waits = final_heartbeat_waits(poll)
-        return Finding(rule="", text=waits[0].reason) if waits else None
-    if result.exit is Exit.REFUSED:
+        if waits:
+            return Finding(rule="", text=waits[0].reason)
+    elif result.exit is Exit.REFUSED:
         return wait_before_refusing(poll, lease_state)
     return None
 

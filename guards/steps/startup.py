@@ -65,16 +65,16 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
         return Poller(observer, environment.clock, environment.journal)
 
     probes = parse_probes(parameters.preconditions)
-    prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(
         observer=observer,
         clock=environment.clock,
         journal=environment.journal,
-        prober=prober,
         get_heartbeats=environment.heartbeats,
         get_host_boot=environment.clock.boot,
         workload_source=environment.workloads,
     )
+    if probes:
+        poller.prober = Prober(environment.cluster, parameters, probes, environment.tools)
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller

@@ -116,7 +116,9 @@ def _recheck_before_start(
     if has_record and not refused:
         request_record = poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
         refused = refuse_outdated_backstop_run(poll, request_record)
-    return with_start_advice(environment.cluster, poll, refused, lease_state) if refused else None
+    if not refused:
+        return None
+    return with_start_advice(environment.cluster, poll, refused, lease_state)
 
 
 def _open_session(

@@ -120,8 +120,11 @@ def _first_unknown_key(heading: str, excerpt: str, knows_all_keys: Callable[[str
         return ""
 
     type_match = _DOCUMENT_TYPE.match(heading)
-    type_fields = type_match.groupdict() if type_match else {}
-    kind_suffix = f" in {type_match['kind']}" if type_match else ""
+    type_fields = {}
+    kind_suffix = ""
+    if type_match:
+        type_fields = type_match.groupdict()
+        kind_suffix = f" in {type_match['kind']}"
 
     path: list[str | None] = []  # None stands for an item of a list
     while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _MAX_KEY_DEPTH:

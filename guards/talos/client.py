@@ -238,7 +238,6 @@ async def _open_and_verify(connection: Connection, verify: IdentityCheck) -> Non
 
 
 def _run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine in a new event loop, and return its result."""
     with _runner() as runner:
         return runner.run(coroutine)
 
@@ -250,5 +249,5 @@ def _runner() -> asyncio.Runner:
     return runner
 
 
-def _ignore_error(_loop: asyncio.AbstractEventLoop, _context: dict[str, Any]) -> None:
+def _ignore_error(_loop: asyncio.AbstractEventLoop, _context: object) -> None:
     pass

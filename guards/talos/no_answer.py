@@ -64,7 +64,10 @@ def classify_failure(error: Exception, connection: Connection) -> FailedQuery:
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
-    category, detail = _classify(_underlying_error(error, connection.disconnect_error), connection.operation)
+    cause: BaseException = error
+    if connection.disconnect_error is not None and isinstance(error, StreamTerminatedError | RequestNotSent):
+        cause = connection.disconnect_error  # grpclib reports only that the connection is gone
+    category, detail = _classify(cause, connection.operation)
     return _build_failed_query(connection, category, detail)
 
 
@@ -88,13 +91,6 @@ def requires_client_certificate(error: Exception) -> bool:
     return "ALERT" in reason and "CERTIFICATE" in reason
 
 
-def _underlying_error(error: Exception, connection_error: BaseException | None) -> BaseException:
-    """Return the error that ended the connection, if known. grpclib reports only that the connection is gone."""
-    if connection_error is not None and isinstance(error, StreamTerminatedError | RequestNotSent):
-        return connection_error
-    return error
-
-
 def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str]:
     """Return an error's category and description. `operation` is the connection phase or API call that failed."""
     match error:
@@ -109,9 +105,7 @@ def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str
         case GRPCError():
             return _classify_status(error.status), f"{error.message} ({error.status.name})"
         case OSError() | TimeoutError():
-            detail = _describe_os_error(error)
-            category = NoAnswerReason.UNREACHABLE if _is_network_error(error) else NoAnswerReason.NOT_ASKED
-            return category, detail
+            return _classify_os_error(error)
         case StreamTerminatedError():
             return NoAnswerReason.UNREACHABLE, str(error)
         case InvalidResponse() | NotHttp2():
@@ -120,22 +114,17 @@ def _classify(error: BaseException, operation: str) -> tuple[NoAnswerReason, str
             return NoAnswerReason.BROKEN, f"{type(error).__name__}: {error}"
 
 
-def _describe_os_error(error: OSError) -> str:
+def _classify_os_error(error: OSError) -> tuple[NoAnswerReason, str]:
+    detail = str(error) or type(error).__name__
     if error.errno:
-        return os.strerror(error.errno)  # asyncio has replaced the system's message with its own
-    return str(error) or type(error).__name__
-
-
-def _is_network_error(error: OSError) -> bool:
-    """Return whether the error was caused by the network or the remote machine, and not locally.
-
-    After a local error, such as no route for the address family or no free file descriptor, nothing was sent.
-    """
-    return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN_ERRNOS
+        detail = os.strerror(error.errno)  # asyncio has replaced the system's message with its own
+    if isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN_ERRNOS:
+        return NoAnswerReason.UNREACHABLE, detail
+    # After a local error, such as no route for the address family or no free file descriptor, nothing was sent.
+    return NoAnswerReason.NOT_ASKED, detail
 
 
 def _classify_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswerReason, str]:
-    """Classify a server certificate that failed verification."""
     detail = f"its certificate: {error.verify_message}"
     if error.verify_code in _WRONG_NAME_CODES | _WRONG_TIME_CODES:
         return NoAnswerReason.BROKEN, detail
@@ -166,7 +155,9 @@ def _openssl_reason(error: ssl.SSLError) -> str:
 def _classify_status(status: Status) -> NoAnswerReason:
     if status in _DENIED_STATUSES:
         return NoAnswerReason.DENIED
-    return NoAnswerReason.UNREACHABLE if status in _UNAVAILABLE_STATUSES else NoAnswerReason.BROKEN
+    if status in _UNAVAILABLE_STATUSES:
+        return NoAnswerReason.UNREACHABLE
+    return NoAnswerReason.BROKEN
 
 
 async def inspect_certificate(connection: Connection, failure: FailedQuery) -> FailedQuery:

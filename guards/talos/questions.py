@@ -82,7 +82,6 @@ _GET_RESOURCE = GrpcMethod("/cosi.resource.State/Get", cosi.GetRequest, cosi.Get
 
 
 async def query_machine(connection: Connection) -> TalosAnswer:
-    """Query the machine's hostname, version, boot time and status."""
     hostname = await _query_hostname(connection)
     version = await _query_version(connection)
     boot_time, uptime = await _query_boot_time_and_uptime(connection)
@@ -201,14 +200,12 @@ def _parse_members(rows: Sequence[EtcdMember]) -> tuple[EtcdMemberInfo, ...]:
     if not ids or has_missing_id or has_duplicates:
         raise InvalidResponse(f"member ids {ids}")
 
-    ordered = sorted(rows, key=lambda row: row.id)
-    return tuple(_parse_member(row) for row in ordered)
-
-
-def _parse_member(row: EtcdMember) -> EtcdMemberInfo:
-    hostname = printable(row.hostname, _MAX_HOSTNAME_CHARS)
-    peer_urls = tuple(printable(url, _MAX_URL_CHARS) for url in row.peer_urls)
-    return EtcdMemberInfo(row.id, hostname, row.is_learner, peer_urls)
+    members = []
+    for row in sorted(rows, key=lambda row: row.id):
+        hostname = printable(row.hostname, _MAX_HOSTNAME_CHARS)
+        peer_urls = tuple(printable(url, _MAX_URL_CHARS) for url in row.peer_urls)
+        members.append(EtcdMemberInfo(row.id, hostname, row.is_learner, peer_urls))
+    return tuple(members)
 
 
 def _alarm_name(row: EtcdMemberAlarm) -> str:

@@ -34,7 +34,15 @@ class TalosLogin:
 
 def load_talosconfig(path: Path, now: datetime) -> TalosLogin:
     """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
-    return validate_talosconfig(path, _read_file(path), now)
+    try:
+        content = path.read_bytes()
+    except FileNotFoundError as error:
+        raise NoCredential(
+            f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renewal_advice(path)}"
+        ) from error
+    except OSError as error:
+        raise _credential_error(path, f"not readable ({error.strerror})", "a talosconfig") from error
+    return validate_talosconfig(path, content, now)
 
 
 def validate_talosconfig(path: Path, content: bytes, now: datetime) -> TalosLogin:
@@ -63,19 +71,7 @@ def _renewal_advice(path: Path) -> str:
     )
 
 
-def _read_file(path: Path) -> bytes:
-    try:
-        return path.read_bytes()
-    except FileNotFoundError as error:
-        raise NoCredential(
-            f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renewal_advice(path)}"
-        ) from error
-    except OSError as error:
-        raise _credential_error(path, f"not readable ({error.strerror})", "a talosconfig") from error
-
-
 def _parse_current_context(path: Path, text: bytes) -> Mapping[str, object]:
-    """Parse the talosconfig and return its current context."""
     document = _parse_yaml(text)
     if not isinstance(document, dict):
         raise _credential_error(path, "not a YAML mapping", "a talosconfig")

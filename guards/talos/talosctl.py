@@ -127,7 +127,6 @@ class Talosctl:
         return self._base_files[base]
 
     def _generate_config(self, base: BaseConfig, file_name: str) -> None:
-        """Generate a machine configuration with throwaway secrets, and write it to the file `file_name`."""
         if not (self._folder / "secrets.yaml").exists():
             # Use the secrets of v1.5, because newer ones include an RSA key that takes a second to generate.
             self._check_output("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
@@ -149,7 +148,6 @@ class Talosctl:
         return self._cached_errors[key]
 
     def _patch_and_validate(self, base: BaseConfig, patches: Sequence[str]) -> str:
-        """Apply the patches and validate the result. Return talosctl's error, or "" if the result is valid."""
         flags = []
         for number, text in enumerate(patches):
             self._write(f"patch-{number}.yaml", text)

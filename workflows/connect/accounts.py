@@ -111,17 +111,21 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
             yield from STEP_READ_GRANTS
 
     if site.enforces(cluster):
-        budgets = site.preconditions.disruption_budgets
-        if budgets and budgets.secret == KUBECONFIGS_SECRET:
-            yield from DISRUPTION_BUDGET_ACCESS
-        if site.preconditions.local_volumes:
-            yield from EXTERNAL_CEPH_ACCESS
-            yield from STORAGE_CLASS_ACCESS
-            yield from LOCAL_VOLUME_ACCESS
-        if site.preconditions.all_volumes:
-            yield from STORAGE_SYSTEM_ACCESS
-        if site.preconditions.workloads:
-            yield from WORKLOAD_ACCESS
+        yield from _precondition_grants(site)
+
+
+def _precondition_grants(site: Site) -> Iterator[AccessRule]:
+    budgets = site.preconditions.disruption_budgets
+    if budgets and budgets.secret == KUBECONFIGS_SECRET:
+        yield from DISRUPTION_BUDGET_ACCESS
+    if site.preconditions.local_volumes:
+        yield from EXTERNAL_CEPH_ACCESS
+        yield from STORAGE_CLASS_ACCESS
+        yield from LOCAL_VOLUME_ACCESS
+    if site.preconditions.all_volumes:
+        yield from STORAGE_SYSTEM_ACCESS
+    if site.preconditions.workloads:
+        yield from WORKLOAD_ACCESS
 
 
 def _grants_for_check(check: ObjectCheck) -> Iterator[AccessRule]:

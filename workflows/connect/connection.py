@@ -349,12 +349,15 @@ class ConnectRequest:
             report(f"{workload}: {note}")
         return self._build_document(connector, stored_server, notes)
 
-    def _build_document(self, connector: Connector, server: str | None, notes: list[str]) -> dict[str, Any]:
-        accounts = [_describe_account(account) for account in self.accounts]
+    def _build_document(self, connector: Connector, server: str, notes: list[str]) -> dict[str, Any]:
+        accounts = []
+        for account in self.accounts:
+            rights = [describe_grant(grant) for grant in account.grants]
+            accounts.append({"name": account.name, "secret": account.kubeconfig_secret_name, "rights": rights})
         return {
             "cluster": str(connector.workload_cluster),
             "connected": bool(accounts),
-            "server": server if accounts else "",
+            "server": server,
             "accounts": accounts,
             "changes": connector.change_messages,
             "notes": notes,
@@ -372,8 +375,3 @@ class ConnectRequest:
             except CommandError as error:
                 raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
             connector.undo(client)
-
-
-def _describe_account(account: Account) -> dict[str, Any]:
-    rights = [describe_grant(grant) for grant in account.grants]
-    return {"name": account.name, "secret": account.kubeconfig_secret_name, "rights": rights}

@@ -39,7 +39,9 @@ class ObjectRef(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+        if self.namespace:
+            return f"{self.kind} {self.namespace}/{self.name}"
+        return f"{self.kind} {self.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,8 +114,12 @@ def _build_rbac_rule(grant: AccessRule) -> Object:
 
 def find_unmanaged(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[ObjectRef]:
     """Return the desired objects that already exist, but that `connect` did not create."""
-    existing_refs = [ref for ref in map(object_ref, desired) if ref in live]
-    return [ref for ref in existing_refs if not is_managed_by_connect(live[ref])]
+    unmanaged = []
+    for manifest in desired:
+        ref = object_ref(manifest)
+        if ref in live and not is_managed_by_connect(live[ref]):
+            unmanaged.append(ref)
+    return unmanaged
 
 
 def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> Iterator[WriteRequest]:
@@ -138,8 +144,10 @@ def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) ->
 def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[WriteRequest]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
     desired_refs = {object_ref(manifest) for manifest in desired}
-    obsolete_refs = [ref for ref in live if ref not in desired_refs]
-    to_delete = [ref for ref in obsolete_refs if is_managed_by_connect(live[ref])]
+    to_delete = []
+    for ref, live_object in live.items():
+        if ref not in desired_refs and is_managed_by_connect(live_object):
+            to_delete.append(ref)
 
     creation_order = list(ACCOUNT_KINDS)
     to_delete.sort(key=lambda ref: creation_order.index(ref.kind), reverse=True)

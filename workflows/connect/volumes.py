@@ -210,7 +210,8 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
         questions.append(VolumeQuestion(text, answers, blocks_runs))
 
     # A node-local volume that a question already covers is not reported a second time.
-    other_local_volumes = unguarded.local_volumes_outside(unguarded.questions, policy)
-    claims = [local.key for local in other_local_volumes]
-    unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
+    unwaived = []
+    for volume in unguarded.local_volumes_outside(unguarded.questions, policy):
+        if not is_waived(policy.waivers, "local-volume", volume.key):
+            unwaived.append(volume.key)
     return VolumeSurvey(tuple(questions), tuple(unwaived))

@@ -98,7 +98,7 @@ class WorkloadCluster:
             nodes = self.management_client.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
         except Forbidden:
             return False
-        return any(node in machines for node in nodes)
+        return not machines.isdisjoint(nodes)
 
     def _admin_kubeconfig(self) -> bytes:
         try:

@@ -25,7 +25,6 @@ from workflows import template
 from workflows.doctor.checks import (
     argo,
     argo_cd,
-    argo_defaults,
     credentials,
     gate,
     health,
@@ -177,7 +176,7 @@ CHECKS = (
         name="argo-defaults",
         requirement="no setting of the workflow controller changes an outcome or shortens retention",
         inspect_command=_LIST_DEPLOYMENTS,
-        evaluate=argo_defaults.check_defaults,
+        evaluate=argo.check_defaults,
         is_prerequisite=True,
     ),
     DoctorCheck(

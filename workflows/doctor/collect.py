@@ -49,24 +49,23 @@ T = TypeVar("T")
 
 
 def collect_facts(client: Client, site: Site) -> DoctorFacts:
-    """Query the management cluster for all the data that the `doctor` checks need.
-
-    Raise KubeError if an initial discovery request, which any API server answers, fails.
-    """
+    """Raises KubeError if an initial discovery request, which any API server answers, fails."""
     facts = collect_stored_objects(client, site)
+    permissions = {}
+    for account in expected.required_accounts(site):
+        permissions[account] = _result_or_error(_find_missing_permissions, client, site, account)
+
     protected_clusters = [cluster for cluster in site.clusters if site.protects(cluster)]
+    prove_protection = partial(check_policy, send_probe=_probe_protection)
     return replace(
         facts,
-        missing_permissions={
-            account: _result_or_error(_find_missing_permissions, client, site, account)
-            for account in expected.required_accounts(site)
-        },
+        missing_permissions=permissions,
         cluster_access=access.review_access(client, site),
         volume_surveys=_survey_volumes(client, site),
         undrained_workloads=_survey_control_planes(client, facts),
         health_check_results=_try_health_checks(client, site),
         gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),
-        protection_test_results=_probe_clusters(client, protected_clusters, _prove_protection),
+        protection_test_results=_probe_clusters(client, protected_clusters, prove_protection),
     )
 
 
@@ -83,8 +82,9 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
     cluster_keys = [ObjectKey(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters]
     clusters = _get_all(client, cluster_keys)
 
-    requests = [*expected.list_requests(site), *expected.control_plane_requests(site, clusters.values())]
-    lists = _list_all(client, requests)
+    lists = {}
+    for request in (*expected.list_requests(site), *expected.control_plane_requests(site, clusters.values())):
+        lists[request.kind, request.namespace] = _result_or_error(_list_objects, client, request)
 
     config_maps = expected.controller_config_maps(lists[DEPLOYMENT, ALL_NAMESPACES])
     objects = clusters | _get_all(client, [*expected.object_keys(site), *config_maps])
@@ -103,7 +103,9 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
         now=client.now(),
         context_name=client.connection.context,
         overridden_contexts=client.connection.overridden_contexts,
-        served_versions=_discover_versions(client, site),
+        served_versions={
+            kind: _result_or_error(client.served_version, kind) for kind in expected.kinds_to_discover(site)
+        },
         objects_by_key=objects,
         listed_objects=lists,
         missing_permissions={},
@@ -113,11 +115,6 @@ def collect_stored_objects(client: Client, site: Site, template: Object | None =
         if facts.self_managed_cluster():
             return _with_dependencies(client, facts)
     return facts
-
-
-def _discover_versions(client: Client, site: Site) -> dict[Kind, str | KubeError]:
-    kinds = expected.kinds_to_discover(site)
-    return {kind: _result_or_error(client.served_version, kind) for kind in kinds}
 
 
 def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
@@ -141,13 +138,6 @@ def _get_all(client: Client, keys: Iterable[ObjectKey]) -> dict[ObjectKey, Objec
     return {key: _result_or_error(client.get, *key) for key in dict.fromkeys(keys)}
 
 
-def _list_all(
-    client: Client, requests: Iterable[expected.ListRequest]
-) -> dict[tuple[Kind, str], list[Object] | KubeError]:
-    """Return the objects or the error of each request, by kind and namespace."""
-    return {(request.kind, request.namespace): _result_or_error(_list_objects, client, request) for request in requests}
-
-
 def _list_objects(client: Client, request: expected.ListRequest) -> list[Object]:
     """Return the objects with their `kind`, which the API server omits in lists of its built-in kinds."""
     kind, namespace, label_selector = request
@@ -166,8 +156,11 @@ def _probe_clusters(
     client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
 ) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
     """Probe an admission policy for each cluster, and return the results by namespace and name."""
-    keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    return {key: _result_or_error(probe_policy, client, *key) for key in keys}
+    results = {}
+    for cluster in clusters:
+        key = (cluster.namespace, cluster.name)
+        results[key] = _result_or_error(probe_policy, client, *key)
+    return results
 
 
 def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
@@ -205,10 +198,6 @@ def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
     """Return why the installed policy would accept an expired permit, or None if it enforces expiries."""
     reason = probe_enforcement(client, client, gate).no_expiry_reason
     return PolicyProblem(reason) if reason else None
-
-
-def _prove_protection(client: Client, namespace: str, name: str) -> PolicyTestResult:
-    return check_policy(client, namespace, name, _probe_protection)
 
 
 def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
@@ -265,7 +254,6 @@ def _survey_control_planes(client: Client, facts: DoctorFacts) -> dict[str, Cont
 
 
 def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...]:
-    """Evaluate each health check of every enforced cluster once."""
     checks = []
     for cluster in site.enforced:
         for check in collect_cluster_checks(site, cluster):

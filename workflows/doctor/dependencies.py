@@ -62,9 +62,11 @@ def pod_spec(deployment: Object) -> Object:
 def claims_of(deployment: Object) -> list[str]:
     """Return the claims that the Deployment mounts, each as NAMESPACE/NAME."""
     namespace = get_str(deployment, "metadata", "namespace")
-    volumes = get_list(pod_spec(deployment), "volumes")
-    names = [get_str(volume, "persistentVolumeClaim", "claimName") for volume in volumes]
-    return [f"{namespace}/{name}" for name in names if name]
+    claims = []
+    for volume in get_list(pod_spec(deployment), "volumes"):
+        if name := get_str(volume, "persistentVolumeClaim", "claimName"):
+            claims.append(f"{namespace}/{name}")
+    return claims
 
 
 def config_maps_of(deployment: Object) -> Iterator[ConfigMapUse]:

@@ -53,8 +53,8 @@ def _select_prerequisite_checks() -> list[DoctorCheck]:
     """Return the checks that need no installation, and then the parts of other checks that need none."""
     checks = [check for check in CHECKS if check.is_prerequisite]
     for check in CHECKS:
-        if part := check.evaluate_prerequisite:
-            checks.append(replace(check, evaluate=part))
+        if check.evaluate_prerequisite:
+            checks.append(replace(check, evaluate=check.evaluate_prerequisite))
     return checks
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 from textwrap import wrap
-from typing import Any
 
 from guards.core.wording import join_truncated
 from guards.shared.messages.text import printable
@@ -76,7 +75,6 @@ def _wrap(text: str, width: int) -> list[str]:
 
 
 def checks_with_severity(results: CheckResults, severity: Severity) -> list[str]:
-    """Return the names of the checks that have a row with this severity."""
     return list(dict.fromkeys(check.name for check, row in results if row.severity is severity))
 
 
@@ -89,19 +87,19 @@ def format_summary(results: list[tuple[DoctorCheck, ResultRow]]) -> str:
 
 
 def next_command(check: DoctorCheck, row: ResultRow) -> str:
-    """Return the row's own command, or else the check's command for manual inspection."""
     return row.next_command or check.inspect_command
 
 
-def to_document(results: CheckResults) -> list[dict[str, Any]]:
+def to_document(results: CheckResults) -> list[dict[str, str]]:
     """Return one entry per row, for JSON and YAML output."""
-    return [
-        {
+    entries = []
+    for check, row in results:
+        entry = {
             "check": check.name,
             "result": row.severity.value,
             "seen": row.message,
             "expected": check.requirement,
             "next": "" if row.severity is Severity.GOOD else next_command(check, row),
         }
-        for check, row in results
-    ]
+        entries.append(entry)
+    return entries

@@ -77,7 +77,6 @@ def find_default_effects(defaults: Object, workflow_template: Object) -> Iterato
 
 
 def _check_workflow_settings(defaults: Object) -> Iterator[SettingEffect]:
-    """Yield the effects of the defaults that apply to a Workflow as a whole."""
     if get_str(defaults, "shutdown"):
         yield SettingEffect(Severity.BAD, "shutdown", "stops every run")
     if get_int(defaults, "parallelism") == 0:

@@ -1,12 +1,12 @@
 """Submit a drill and wait for its rows, for the CLI and the Python API alike.
 
-A drill is a Workflow that tries a cluster's preconditions, checks and hooks in real pods without replacing a machine.
-Its last step, the verdict, outputs one row for each item that was tried.
+The drill's last step, the verdict, outputs one row for each item that was tried.
 """
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
+from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.drill.rows import DrillRow, parse_rows
 from guards.drill.verdict import STUCK_POD_GRACE
 from guards.exits import Exit
@@ -27,7 +27,6 @@ from workflows.terminal.target import Target
 POLL_INTERVAL_SECONDS = 2.0
 _CONTROLLER_START_TIMEOUT = 2 * STUCK_POD_GRACE
 """How long a Workflow may have no phase before the drill concludes that no controller watches it."""
-_DOCTOR_COMMAND = "capi-rollout doctor"
 
 
 def submit_and_await_drill(
@@ -94,14 +93,14 @@ def _rows_without_verdict(workflow: Object, last_pod: Object, now: datetime, sub
         return [DrillRow("step pod", "bad", pod_message, describe_command)]
     # The API server has rejected the pod. Argo would keep retrying for a long time, so the drill fails at once.
     if "is forbidden" in pod_message and get_str(last_pod, "phase") == "Error":
-        return [DrillRow("step pod", "bad", pod_message, _DOCTOR_COMMAND)]
+        return [DrillRow("step pod", "bad", pod_message, DOCTOR_COMMAND)]
 
     if not phase and now - submitted_at > _CONTROLLER_START_TIMEOUT:
-        return [DrillRow("drill", "bad", f"no workflow controller has started {name}", _DOCTOR_COMMAND)]
+        return [DrillRow("drill", "bad", f"no workflow controller has started {name}", DOCTOR_COMMAND)]
     if phase not in ("Succeeded", *FAILED_PHASES):
         return []
     reason = pod_message or get_str(workflow, "status", "message") or "no message"
-    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", _DOCTOR_COMMAND)]
+    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", DOCTOR_COMMAND)]
 
 
 def _find_last_step_pod(workflow: Object) -> Object:

@@ -2,7 +2,6 @@
 
 import difflib
 import io
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
@@ -48,8 +47,12 @@ class Change:
         """Return the change as a unified diff, with /dev/null as the other side of a created or deleted file."""
         before = "/dev/null" if self.old is None else f"a/{self.path}"
         after = "/dev/null" if self.new is None else f"b/{self.path}"
-        lines = difflib.unified_diff(_split_lines(self.old), _split_lines(self.new), before, after)
-        return "".join(_mark_missing_newlines(lines))
+        lines = []
+        for line in difflib.unified_diff(_split_lines(self.old), _split_lines(self.new), before, after):
+            lines.append(line)
+            if not line.endswith("\n"):
+                lines.append("\n\\ No newline at end of file\n")
+        return "".join(lines)
 
     def apply(self, root: Path) -> None:
         target = root / self.path
@@ -63,8 +66,3 @@ class Change:
 def _split_lines(text: str | None) -> list[str]:
     """Split text at line feeds only, as diff and patch do. YAML text may contain other line separators."""
     return io.StringIO(text or "").readlines()
-
-
-def _mark_missing_newlines(lines: Iterator[str]) -> Iterator[str]:
-    for line in lines:
-        yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"

@@ -74,13 +74,13 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 
 def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) -> None:
     """Print the changed files to standard output, in the requested format."""
+    edits = []
+    for todo in exported.todos:
+        edits.append({"path": str(todo.path), "add": todo.add, "remove": todo.remove, "moved": list(todo.moved)})
     document = {
         "files": [str(path) for path in exported.files],
         "changes": [{"path": str(change.path), "change": change.verb} for change in exported.changes],
-        "kustomizations": [
-            {"path": str(todo.path), "add": todo.add, "remove": todo.remove, "moved": list(todo.moved)}
-            for todo in exported.todos
-        ],
+        "kustomizations": edits,
     }
 
     if diff:

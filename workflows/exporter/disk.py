@@ -74,12 +74,14 @@ def existing_files(site: Site, root: Path) -> Iterator[PurePosixPath]:
 
 def list_files(root: Path, folder: PurePosixPath) -> list[PurePosixPath]:
     """Return the files in `folder`, sorted and relative to `root`."""
-    paths = (path for path in sorted((root / folder).glob("*")) if path.is_file())
-    return [PurePosixPath(path.relative_to(root).as_posix()) for path in paths]
+    files = []
+    for path in sorted((root / folder).glob("*")):
+        if path.is_file():
+            files.append(PurePosixPath(path.relative_to(root).as_posix()))
+    return files
 
 
 def has_generated_header(path: Path) -> bool:
-    """Return whether `export` has generated the file."""
     text = read_normalized(path)
     return text is not None and text.startswith(GENERATED_HEADER)
 

@@ -9,7 +9,7 @@ namespace where nothing looks for it. No exported file can opt out, so the user 
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
@@ -148,8 +148,7 @@ def required_edits(
 
         if content.get("namespace"):
             namespace = str(content["namespace"])
-            folder_texts = (text for file, text in texts.items() if file.parent == path.parent)
-            moved_objects = _find_moved_objects(namespace, folder_texts)
+            moved_objects = _find_moved_objects(namespace, path.parent, texts)
             if moved_objects:
                 todo = replace(todo, namespace=namespace, moved=moved_objects)
 
@@ -157,11 +156,13 @@ def required_edits(
             yield todo
 
 
-def _find_moved_objects(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
-    """Return the objects in these exported files that name another namespace, RolloutPermits first."""
+def _find_moved_objects(namespace: str, folder: PurePosixPath, texts: dict[PurePosixPath, str]) -> tuple[str, ...]:
+    """Return the objects in a folder's exported files that name another namespace, RolloutPermits first."""
     permits: list[str] = []
     other_objects: list[str] = []
-    for text in texts:
+    for file, text in texts.items():
+        if file.parent != folder:
+            continue
         for manifest in yaml.safe_load_all(text):
             metadata = manifest.get("metadata", {})
             if metadata.get("namespace", namespace) == namespace:
@@ -201,14 +202,15 @@ def image_pin_changes(
         entries = kustomize.find_image_entries(content, site.image.name)
         if may_update and not entries:
             yield from _image_name_changes(site, root, path, content)
-        versions = [kustomize.pinned_version(entry) for entry in entries]
-        other_versions = [version for version in versions if version and version != site.image.pin]
-        if not other_versions:
-            continue
-        if not may_update:
-            raise OtherImage(path, other_versions[0], site.image)
-        old = read_normalized(root / path) or ""
-        yield Change(path, old, kustomize.replace_image_pin(old, site.image))
+        for entry in entries:
+            version = kustomize.pinned_version(entry)
+            if not version or version == site.image.pin:
+                continue
+            if not may_update:
+                raise OtherImage(path, version, site.image)
+            old = read_normalized(root / path) or ""
+            yield Change(path, old, kustomize.replace_image_pin(old, site.image))
+            break  # that change updates all entries of the file
 
 
 def _image_name_changes(site: Site, root: Path, path: PurePosixPath, content: Manifest) -> Iterator[Change]:

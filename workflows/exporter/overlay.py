@@ -65,8 +65,7 @@ WINDOWS_FILE = "sync-windows.yaml"
 FULLY_GENERATED_FOLDERS = ("capi-rollout", "argo-cd")
 """The exported folders whose kustomization file is overwritten by every `export`. Users have no reason to edit it."""
 
-_File = tuple[str, list[Manifest]]
-"""A path below `OVERLAY_ROOT`, and the documents of that file."""
+_File = tuple[str, list[Manifest]]  # a path below `OVERLAY_ROOT`, and the documents of that file
 
 
 def render_overlay(site: Site) -> dict[PurePosixPath, str]:
@@ -82,13 +81,13 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
 
 
 def _render_file(documents: list[Manifest]) -> str:
-    return GENERATED_HEADER + "---\n".join(map(_dump, documents))
-
-
-def _dump(document: Manifest) -> str:
-    if document.get("kind") == "WorkflowTemplate":
-        return format_workflow_template(document)
-    return yamls.dump(document)
+    texts = []
+    for document in documents:
+        if document.get("kind") == "WorkflowTemplate":
+            texts.append(format_workflow_template(document))
+        else:
+            texts.append(yamls.dump(document))
+    return GENERATED_HEADER + "---\n".join(texts)
 
 
 def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
@@ -118,7 +117,6 @@ def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
 
 
 def exported_folders(site: Site) -> tuple[PurePosixPath, ...]:
-    """Return the overlay folders into which `export` writes files."""
     folders = [OVERLAY_ROOT / name for name in RESERVED_OVERLAYS]
     folders += [OVERLAY_ROOT / cluster.overlay for cluster in site.clusters if cluster.overlay]
     return (*folders, BUNDLE_FOLDER)

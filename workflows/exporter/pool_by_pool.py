@@ -59,10 +59,11 @@ def _split_by_pool(text: str) -> dict[str, str]:
     """Return the YAML documents of an exported file by the name of their pool, in file order."""
     if text == GENERATED_HEADER:
         return {}
-    documents = re.split(r"^---\n", text.removeprefix(GENERATED_HEADER), flags=re.MULTILINE)
-    return {_pool_name(yamls.load(document)): document for document in documents}
-
-
-def _pool_name(manifest: dict[str, dict[str, str]]) -> str:
-    name = manifest["metadata"]["name"]
-    return CONTENT_HASH.sub("", name) if str(manifest["kind"]) == "TalosConfigTemplate" else name
+    documents = {}
+    for document in re.split(r"^---\n", text.removeprefix(GENERATED_HEADER), flags=re.MULTILINE):
+        manifest = yamls.load(document)
+        name = manifest["metadata"]["name"]
+        if manifest["kind"] == "TalosConfigTemplate":
+            name = CONTENT_HASH.sub("", name)
+        documents[name] = document
+    return documents

@@ -16,7 +16,7 @@ from guards.storage.contradictions import SIDERO_ERASURE, Contradiction, Removal
 from guards.storage.unguarded.drivers import CephLocations, identify_backend, system_name
 from guards.storage.volumes import VolumeSource
 from workflows.site import Site
-from workflows.site.sections.clusters import Cluster
+from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.storage_levels import cluster_storage_entries, volume_declarations
 
 _POOL_RULES = ("minor-skip", "downgrade", "kubelet-skew", "version-skew")
@@ -107,7 +107,7 @@ def _unmatched_waiver_notes(site: Site) -> Iterator[str]:
     pool_names = []
     for cluster in site.clusters:
         waivers += cluster.preconditions.waive
-        pool_names += [pool.name for pool in (cluster.control_plane, *cluster.workers) if pool and pool.name]
+        pool_names += [entry.pool.name for entry in iter_pool_entries(cluster)]
 
     unchecked_waivers = []
     for waiver in dict.fromkeys(waivers):
@@ -163,10 +163,10 @@ def _describe_ignored_lines(site: Site, cluster: Cluster) -> Iterator[str]:
 
     own_entries = {storage.spec().name: storage for storage in cluster.storage}
     for storage in site.storage:
-        own = own_entries.get(storage.spec().name)
-        if own is None:
+        override = own_entries.get(storage.spec().name)
+        if override is None:
             continue
-        if "grace" not in own.model_fields_set and own.spec().grace_seconds != storage.spec().grace_seconds:
+        if "grace" not in override.model_fields_set and override.spec().grace_seconds != storage.spec().grace_seconds:
             yield (
                 f"grace: {storage.grace} of the top-level storage entry for {storage.kind} has no effect, because "
                 "the cluster's entry replaces all of it. Next: set grace there too"

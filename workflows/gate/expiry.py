@@ -86,7 +86,6 @@ def _is_whole_pool(override_plan: OverridePlan) -> bool:
 
 
 def with_expiry_notes(poll: Poll, override_plan: OverridePlan, expires_at: datetime) -> OverridePlan:
-    """Return the plan with the effect and the warnings of an override that expires at `expires_at`."""
     expiry_text = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
     effect = f"{override_plan.effect_message}\nThe override expires at {expiry_text}."
     if _is_whole_pool(override_plan):

@@ -47,7 +47,11 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
 
 def _count_unavailable_after_override(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> int:
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    open_pools = _open_pools(poll, being_opened=None if targets else pool)
+    open_pools = []
+    for pool_plan in plan(poll):
+        is_being_opened = pool_plan.pool is pool and not targets
+        if is_being_opened or is_gate_open(poll.snapshot, pool_plan.pool):
+            open_pools.append(pool_plan.pool)
 
     unavailable_count = 0
     for peer in poll.pools:
@@ -57,11 +61,6 @@ def _count_unavailable_after_override(poll: Poll, pool: Pool, targets: tuple[Per
                 down_count = max(down_count, 1)  # an open pool can take a machine at any time
             unavailable_count += down_count
     return unavailable_count
-
-
-def _open_pools(poll: Poll, being_opened: Pool | None) -> list[Pool]:
-    pending_pools = [turn.pool for turn in plan(poll)]
-    return [pool for pool in pending_pools if pool is being_opened or is_gate_open(poll.snapshot, pool)]
 
 
 def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
@@ -115,8 +114,10 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
 
 
 def _stored_and_predicted_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
-    pool_waits = [wait for wait in poll.run_state.waits if wait.pool == pool.reference]
-    waits = [wait for wait in pool_waits if wait.delayed_machines_text == removal.key]
+    waits = []
+    for wait in poll.run_state.waits:
+        if wait.pool == pool.reference and wait.delayed_machines_text == removal.key:
+            waits.append(wait)
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))
     if not is_permitted:
         known_rules = {wait.rule for wait in waits}  # what a run has stored is more exact than a prediction

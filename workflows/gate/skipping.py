@@ -96,7 +96,6 @@ def _without_key(entry: Object, omitted_key: str) -> Object:
 
 
 def skip_success_message(record: Replacement, request: SkipRequest) -> str:
-    """Return what the command prints once it has written the RolloutPermit."""
     if request.hooks_machine_name:
         return f"Skipped the afterMachine hooks of {request.hooks_machine_name}"
     if request.only_workloads:

@@ -81,8 +81,7 @@ class Charts:
     """
 
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: FileReader | None = None) -> None:
-        chart_files = [path for path in paths if os.path.basename(path) == "Chart.yaml"]
-        folders = {os.path.dirname(path) or "." for path in chart_files}
+        folders = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) == "Chart.yaml"}
         self._top = os.path.realpath(top)
         self._root_charts = {folder for folder in folders if os.path.realpath(folder) == self._top}
         self.folders = {folder for folder in folders if not self._is_subchart(folders, folder)}
@@ -94,7 +93,6 @@ class Charts:
         self._files = files or Worktree()
 
     def find_chart_folder(self, path: str) -> str | None:
-        """Return the folder of the chart that contains the file, or None."""
         return self._find_outermost_chart(self.folders, path)
 
     def _is_subchart(self, chart_folders: set[str], folder: str) -> bool:

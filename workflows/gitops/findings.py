@@ -24,14 +24,10 @@ class VerifyFinding:
     rule: str
     severity: Severity
     place: SourceLocation
-    subject: str
-    """The affected object as `Kind namespace/name`, or the path of the affected file."""
-    description: str
-    """The message, with the actual and the expected state."""
-    next_command: str
-    """A suggested command. It is safe to paste, because values from the tree are quoted."""
-    missing_kind: str = field(default="", compare=False)
-    """The kind of the object that a dangling reference names."""
+    subject: str  # `Kind namespace/name`, or the path of a file
+    description: str  # the message, with the actual and the expected state
+    next_command: str  # safe to paste, because values from the tree are quoted
+    missing_kind: str = field(default="", compare=False)  # the kind of the object that a dangling reference names
     unchecked_object: str = field(default="", compare=False)
     """The target of a reference, if the finding only says that it may be applied from elsewhere."""
 

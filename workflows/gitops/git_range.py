@@ -53,21 +53,6 @@ class _TreePaths:
         return self.names_by_path(self.base.list_file_names())
 
 
-@dataclass(frozen=True, slots=True)
-class _UnrelatedPaths:
-    """The paths that both commits list as unrelated. If one sufficed, a pull request could hide its own changes."""
-
-    folder: str
-    settings_at_both_ends: tuple[VerifySettings, VerifySettings]
-    extra_patterns: tuple[str, ...]
-
-    def contains(self, path: str) -> bool:
-        return all(
-            matches_any_pattern(path, self.folder, (*settings.exclude, *settings.unrelated, *self.extra_patterns))
-            for settings in self.settings_at_both_ends
-        )
-
-
 @contextmanager
 def open_git_range(
     folder: str, revision_range: str, helm: str | None = None, unrelated: tuple[str, ...] = ()
@@ -87,7 +72,6 @@ def open_git_range(
 def _load_range(
     repository: Repository, folder: str, revision_range: str, helm: str | None, unrelated: tuple[str, ...]
 ) -> GitRange:
-    """Load the trees at both ends of the range, and list the files in which they differ."""
     tip, base = _resolve_range(repository, revision_range)
     tip_files: FileReader = tip or Worktree(repository.root_path)
     tip_settings = read_settings(tip_files, folder)
@@ -107,6 +91,13 @@ def _load_range(
         after.stores_plaintext = repository.stores_plaintext
         after.is_trackable = repository.is_trackable
 
+    def is_listed_as_unrelated(path: str) -> bool:
+        # Both commits must list it. If one sufficed, a pull request could hide its own changes.
+        for settings in (tip_settings, base_settings):
+            if not matches_any_pattern(path, folder, (*settings.exclude, *settings.unrelated, *unrelated)):
+                return False
+        return True
+
     paths = _TreePaths(repository, folder, base)
     changed_names = base.find_changed_file_names(tip)
     return GitRange(
@@ -114,7 +105,7 @@ def _load_range(
         before=before,
         changed_files=paths.names_by_path(sorted(changed_names)),
         symlink_targets=paths.symlink_targets(changed_names),
-        is_listed_as_unrelated=_UnrelatedPaths(folder, (tip_settings, base_settings), unrelated).contains,
+        is_listed_as_unrelated=is_listed_as_unrelated,
         list_base_files=paths.list_base_files,
     )
 

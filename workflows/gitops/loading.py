@@ -46,8 +46,9 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
 
     Raises YamlLimitExceeded if the repository exceeds a size limit.
     """
+    root = top or folder
     all_files = list(document_cache.file_reader.list_files(folder))
-    charts = Charts(all_files, helm, top or folder, document_cache.file_reader)
+    charts = Charts(all_files, helm, root, document_cache.file_reader)
     templates = {path for path in all_files if charts.is_template(path)}
     files = [path for path in all_files if path not in templates]
 
@@ -69,7 +70,7 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
     # Argo CD keeps the load restrictions unless its settings lift them. Flux always lifts them.
     build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
     restricted = not any(NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
-    kustomize_command = fallback.find_build_command(top or folder)
+    kustomize_command = fallback.find_build_command(root)
     context = RenderContext(
         document_cache=document_cache,
         manifest_paths=[path for path in manifest_paths if charts.find_chart_folder(path) is None],
@@ -161,11 +162,11 @@ def _classify_unreferenced(applier: Applier, only_gitops_deploys: bool) -> Itera
     `only_gitops_deploys` is true if Argo CD or Flux deploys the pools, and all their objects could be read.
     An unreferenced folder then normally counts as not deployed.
     """
-    build = applier.builds[0]  # a folder or kustomization has exactly one build
     if templates := _find_clusterctl_templates(applier):
         yield from _split_off_templates(applier, templates, only_gitops_deploys)
     else:
         # A kustomization with an Application or a Flux Kustomization in it is applied by hand, to bootstrap GitOps.
+        build = applier.builds[0]  # a folder or kustomization has exactly one build
         bootstraps = bool(build.kustomize_folders) and any(map(discovery.is_applier, build.objects))
         yield replace(applier, is_deployed=bootstraps or not only_gitops_deploys)
 
@@ -181,12 +182,16 @@ def _find_clusterctl_templates(applier: Applier) -> set[str]:
 def _split_off_templates(applier: Applier, templates: set[str], only_gitops_deploys: bool) -> Iterator[Applier]:
     """Yield the folder without its clusterctl templates, and then each template, which never counts as deployed."""
     build = applier.builds[0]
-    manifests = [resource for resource in build.objects if resource.file_path not in templates]
+    manifests = []
+    objects_by_template: dict[str, list[Object]] = {}
+    for resource in build.objects:
+        if resource.file_path in templates:
+            objects_by_template.setdefault(resource.file_path, []).append(resource)
+        else:
+            manifests.append(resource)
+
     without_templates = replace(build, objects=manifests, file_paths=build.file_paths - templates)
     yield replace(applier, builds=[without_templates], is_deployed=not only_gitops_deploys)
-
-    template_objects = [resource for resource in build.objects if resource.file_path in templates]
-    objects_by_template = group_pairs((resource.file_path, resource) for resource in template_objects)
     for path, objects in objects_by_template.items():
         template_build = replace(build, objects=objects, file_paths={path})
         yield Applier(f"template {path}", applier.gitops_engine, [template_build], is_deployed=False)
@@ -213,9 +218,9 @@ def _build_manual_appliers(context: RenderContext, roots: list[str], plain_files
 
     A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
     """
-    appliers = [
-        Applier(f"kustomization {root}", Engine.UNKNOWN, [context.kustomize_builder.build(root)]) for root in roots
-    ]
+    appliers = []
+    for root in roots:
+        appliers.append(Applier(f"kustomization {root}", Engine.UNKNOWN, [context.kustomize_builder.build(root)]))
     for folder, paths in _group_files(context, plain_files, top).items():
         build = Build(folder, _read_objects(context, paths), file_paths=set(paths))
         appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))

@@ -81,12 +81,9 @@ __all__ = [
 class RangeAnalysis:
     """What a git range does to machines, as far as its files show."""
 
-    revision_range: str
-    """The range as the user typed it, such as `origin/main..`."""
-    rollouts_by_cluster: ChangesByCluster
-    """The pools whose machines the commits replace, by cluster."""
-    notices: tuple[Insight, ...]
-    """The problems found in the files, most severe first."""
+    revision_range: str  # as the user typed it, such as `origin/main..`
+    rollouts_by_cluster: ChangesByCluster  # the pools whose machines the commits replace
+    notices: tuple[Insight, ...]  # the problems found in the files, most severe first
     worker_order_by_gated_cluster: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
     """The affected clusters that are in enforce mode, each with its order of worker pools (`workerOrder`)."""
     reductions_by_cluster: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
@@ -108,9 +105,7 @@ class RangeAnalysis:
     not_checked_messages: tuple[str, ...] = ()
     """What the rules could not check from the files, such as whether the images exist."""
     file_classifications: tuple[FileClassification, ...] = ()
-    """The status of each changed file."""
-    deleted_host_names: tuple[str, ...] = ()
-    """The hosts that the commits remove or power off."""
+    deleted_host_names: tuple[str, ...] = ()  # the hosts that the commits remove or power off
     gate_gaps_by_cluster: dict[ClusterKey, list[GateGap]] = field(default_factory=dict)
     """The pools that the gate does not hold before or after the commits, for each affected cluster."""
     application_chart_names: tuple[str, ...] = ()

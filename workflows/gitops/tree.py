@@ -75,8 +75,7 @@ class Tree:
     document_cache: DocumentCache
     kustomize_folders: set[str]  # folders with a kustomization
     charts: Charts
-    chart_template_paths: set[str]
-    """The paths of the Helm charts' template files, which are not valid YAML until they are rendered."""
+    chart_template_paths: set[str]  # not valid YAML until they are rendered
     appliers: list[Applier] = field(default_factory=list)
     """Every Application, Flux object and folder that applies objects, deployed or not."""
     external_sources: list[ExternalSource] = field(default_factory=list)
@@ -142,12 +141,11 @@ class Tree:
     def _index_objects(self, key: Callable[[Object], str], only_deployed: bool) -> _ObjectIndex:
         index_key = key, only_deployed
         if index_key not in self._indexes:
-            visible = self.applied_objects
-            if only_deployed:
-                visible = [(applier, resource) for applier, resource in visible if applier.is_deployed]
-            self._indexes[index_key] = group_pairs(
-                (key(resource), (applier, resource)) for applier, resource in visible
-            )
+            index: _ObjectIndex = {}
+            for applier, resource in self.applied_objects:
+                if applier.is_deployed or not only_deployed:
+                    index.setdefault(key(resource), []).append((applier, resource))
+            self._indexes[index_key] = index
         return self._indexes[index_key]
 
     def may_substitute_variables(self, resource: Object) -> bool:
@@ -207,9 +205,10 @@ def may_have_unread_appliers(tree: Tree) -> bool:
 
     if tree.charts.can_render:
         return False
-    return any(
-        APPLIER_KIND_PATTERN.search(tree.document_cache.read_text(path) or "") for path in tree.chart_template_paths
-    )
+    for path in tree.chart_template_paths:
+        if APPLIER_KIND_PATTERN.search(tree.document_cache.read_text(path) or ""):
+            return True
+    return False
 
 
 def _list_applied_objects(appliers: list[Applier]) -> list[AppliedObject]:

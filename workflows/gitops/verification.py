@@ -14,7 +14,7 @@ the appliers of the current pass.
 """
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -52,20 +52,13 @@ class VerifyReport:
 
     findings: tuple[VerifyFinding, ...]
     file_count: int
-    checked_object_count: int
-    """The number of checked objects, without those that the repository never deploys."""
-    comparison_error: str = ""
-    """The reason why the changes since the `--since` commit were not verified. Empty if they were."""
-    fetch_command: str = ""
-    """The git command that fetches the `--since` commit, if the clone lacks it."""
-    is_unchanged: bool = False
-    """Whether the working tree is identical to the `--since` commit, so that there was no change to verify."""
-    undeployed_object_count: int = 0
-    """The number of objects that are of a checked kind, but that nothing in the repository deploys."""
-    excluded_file_count: int = 0
-    """The number of YAML files that the user excluded."""
-    omitted_finding_count: int = 0
-    """The number of findings that are omitted because they are outside the files named on the command line."""
+    checked_object_count: int  # without those that the repository never deploys
+    comparison_error: str = ""  # why the changes since the `--since` commit were not verified; empty if they were
+    fetch_command: str = ""  # the git command that fetches the `--since` commit, if the clone lacks it
+    is_unchanged: bool = False  # the working tree equals the `--since` commit, so there was no change to verify
+    undeployed_object_count: int = 0  # of a checked kind, but deployed by nothing in the repository
+    excluded_file_count: int = 0  # the YAML files that the user excluded
+    omitted_finding_count: int = 0  # those outside the files named on the command line
     unverified_paths: tuple[str, ...] = ()
     """The files named on the command line that are not YAML files which the repository uses."""
 
@@ -130,11 +123,11 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
     return VerifyReport(
         findings=tuple(redirect_to_config_file(_sort_and_deduplicate(selected_findings), document_cache)),
         file_count=len(tree.paths),
-        checked_object_count=len(_checked_object_keys(tree, deployed=True)),
+        checked_object_count=_count_checked_objects(tree, deployed=True),
         comparison_error=comparison.error,
         fetch_command=comparison.fetch_command,
         is_unchanged=comparison.is_unchanged,
-        undeployed_object_count=len(_checked_object_keys(tree, deployed=False)),
+        undeployed_object_count=_count_checked_objects(tree, deployed=False),
         excluded_file_count=len(files.excluded_paths),
         omitted_finding_count=len(set(findings)) - len(set(selected_findings)),
         unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
@@ -186,39 +179,34 @@ def _change_findings(
     files = FilteredFiles(commit, tree.folder, exclude_patterns)
     document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
     base_tree = _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
-    rules: tuple[Rule, ...] = tuple(
-        partial(rule, before=base_tree, since=options.base_revision) for rule in CHANGE_RULES
-    )
+    rules = [partial(rule, before=base_tree, since=options.base_revision) for rule in CHANGE_RULES]
     return _run_rules(tree, rules)
 
 
-def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[VerifyFinding]:
-    """Run the `verify` rules on the repository and yield their findings.
+def _run_rules(tree: Tree, rules: Sequence[Rule]) -> Iterator[VerifyFinding]:
+    """Yield the findings of both passes.
 
     For a manifest that neither Argo CD nor Flux applies, errors are downgraded to warnings. Such a manifest may be a
     sample, or be applied from outside this repository.
     """
-    rules = tuple(rules)
     for is_deployed in (True, False):
         selected_tree = tree.with_checked_appliers(reached=is_deployed)
         for rule in rules:
             for finding in rule(selected_tree):
-                yield finding if is_deployed else _as_warning(finding)
+                if is_deployed or finding.severity is Severity.WARNING:
+                    yield finding
+                else:
+                    description = f"{finding.description}{NOT_APPLIED_SUFFIX}"
+                    yield replace(finding, severity=Severity.WARNING, description=description)
 
 
-def _as_warning(finding: VerifyFinding) -> VerifyFinding:
-    if finding.severity is Severity.WARNING:
-        return finding
-    return replace(finding, severity=Severity.WARNING, description=f"{finding.description}{NOT_APPLIED_SUFFIX}")
-
-
-def _checked_object_keys(tree: Tree, *, deployed: bool) -> set[tuple[str, ...]]:
-    """Return a key for each checked object. Objects of the same name in different folders count separately."""
-    return {
-        (*resource.key, os.path.dirname(resource.file_path))
-        for applier, resource in tree.applied_objects
-        if resource.is_checked_kind and applier.is_deployed is deployed
-    }
+def _count_checked_objects(tree: Tree, *, deployed: bool) -> int:
+    """Objects of the same name in different folders count separately."""
+    keys = set()
+    for applier, resource in tree.applied_objects:
+        if resource.is_checked_kind and applier.is_deployed is deployed:
+            keys.add((resource.key, os.path.dirname(resource.file_path)))
+    return len(keys)
 
 
 def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:

@@ -111,7 +111,8 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
 
 def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
-    if without_hook := [machine for machine, keys in evidence.annotation_keys_by_machine.items() if hook not in keys]:
+    without_hook = [machine for machine, keys in evidence.annotation_keys_by_machine.items() if hook not in keys]
+    if without_hook:
         fix = "run a release of the provider that sets it (docs/providers.md)"
         return GateGap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
 

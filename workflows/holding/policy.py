@@ -47,8 +47,9 @@ def read_policy(policy: Object, cluster: str) -> GatePolicy:
     exempt = tuple(re.findall(rf"'{re.escape(cluster)}/(control-plane|workers/[^']+)'", expressions))
 
     for clause in _GATED_DELETE.finditer(expressions):
-        is_listed = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
-        applies_to_cluster = not is_listed if clause["negated"] else is_listed
+        applies_to_cluster = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
+        if clause["negated"]:
+            applies_to_cluster = not applies_to_cluster
         if applies_to_cluster:
             account = clause["account"].replace(":", "/")
             return GatePolicy(

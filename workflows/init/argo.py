@@ -142,7 +142,6 @@ def find_other_installation(client: Client, namespace: str, argo_namespace: str)
 
 
 def _list_bus_names(client: Client, namespace: str) -> dict[str, list[str]]:
-    """Return the names of the EventBuses, grouped by namespace."""
     names: dict[str, list[str]] = {}
     for bus in client.list(EVENT_BUS, namespace, "", dict):
         bus_namespace = get_str(bus, "metadata", "namespace")
@@ -156,9 +155,9 @@ def _choose_bus(names: list[str]) -> str:
 
 
 def _namespaces_of_argo_events(deployments: list[Object]) -> list[str]:
-    # The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner.
-    return [
-        get_str(deployment, "metadata", "namespace")
-        for deployment in deployments
-        if find_container(deployment, "argo-events") and not deployment["metadata"].get("ownerReferences")
-    ]
+    namespaces = []
+    for deployment in deployments:
+        # The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner.
+        if find_container(deployment, "argo-events") and not deployment["metadata"].get("ownerReferences"):
+            namespaces.append(get_str(deployment, "metadata", "namespace"))
+    return namespaces

@@ -144,13 +144,13 @@ def _choose_image(reference: str | None) -> "Image":
 
     if reference is not None:
         return image.parse_image_reference(reference)
-    if released := image.read_released_image():
+    released = image.read_released_image()
+    if released:
         return released
+    reference = image.EXAMPLE_REFERENCE
     if is_interactive():
-        return image.parse_image_reference(
-            typer.prompt("Step image that you pushed (NAME:TAG)", default=image.EXAMPLE_REFERENCE, err=True)
-        )
-    return image.parse_image_reference(image.EXAMPLE_REFERENCE)
+        reference = typer.prompt("Step image that you pushed (NAME:TAG)", default=reference, err=True)
+    return image.parse_image_reference(reference)
 
 
 def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":

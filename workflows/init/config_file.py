@@ -148,13 +148,9 @@ def write_config(path: Path, content: str, then: Callable[[], None] | None = Non
         load_site(path)
         if then:
             then()
-        _write_schema(path.parent)
+        # The config file's first line names this schema.
+        with suppress(FileExistsError), (path.parent / SCHEMA_FILE).open("x", encoding="utf-8") as file:
+            file.write(schema())
     except BaseException:
         path.unlink()
         raise
-
-
-def _write_schema(folder: Path) -> None:
-    """Write the schema that the config file's first line names, unless that file exists."""
-    with suppress(FileExistsError), (folder / SCHEMA_FILE).open("x", encoding="utf-8") as file:
-        file.write(schema())

@@ -154,7 +154,11 @@ class _ClusterReader:
         self, live_cluster: Object, worker_pools: list[Object], templates: list[Reference], exempt: Exempt
     ) -> Cluster:
         namespace, name = _namespace_and_name(live_cluster)
-        notes = list(_workers_only_notes(live_cluster, enforce=self._can_gate))
+        mode = "enforce" if self._can_gate else "watch"
+        notes = [
+            f"workers only, in {mode} mode: {_why_unsupported(live_cluster)}",
+            f"start its runs with: capi-rollout submit --cluster {namespace}/{name} --scope workers",
+        ]
         notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=self._can_gate)
         kinds = self._machine_kinds(templates)
         return Cluster(
@@ -163,12 +167,12 @@ class _ClusterReader:
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:
         """Return the objects of this kind that belong to the Cluster."""
-        return [
-            member
-            for member in self.list_all(kind)
-            if get_label(member, CLUSTER_LABEL) == cluster_name
-            and get_str(member, "metadata", "namespace") == namespace
-        ]
+        members = []
+        for member in self.list_all(kind):
+            has_label = get_label(member, CLUSTER_LABEL) == cluster_name
+            if has_label and get_str(member, "metadata", "namespace") == namespace:
+                members.append(member)
+        return members
 
     def _find_control_plane(self, live_cluster: Object) -> tuple[Adapter | None, Object]:
         """Return the adapter for the Cluster's control plane, and that object.
@@ -238,14 +242,6 @@ def _why_unsupported(cluster: Object) -> str:
     return registry.unsupported_kind_message(kind) if kind else "it has no control plane"
 
 
-def _workers_only_notes(cluster: Object, *, enforce: bool) -> tuple[str, str]:
-    """Return the notes for a Cluster whose control plane is unsupported: what that means, and how to start runs."""
-    cluster_name = f"{get_str(cluster, 'metadata', 'namespace')}/{get_str(cluster, 'metadata', 'name')}"
-    submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
-    mode = "enforce" if enforce else "watch"
-    return f"workers only, in {mode} mode: {_why_unsupported(cluster)}", f"start its runs with: {submit}"
-
-
 def _decide_enforce_mode(
     adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
 ) -> tuple[bool, list[str]]:
@@ -262,7 +258,9 @@ def _decide_enforce_mode(
     )
     gap = find_gap(pool, evidence)
 
-    obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
+    obstacles = []
+    if gap:
+        obstacles.append(f"its {adapter.kind}: {gap.cause}")
     if not has_policies:
         obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
     replicas = get_replicas(control_plane, *adapter.replicas_path)
@@ -273,11 +271,10 @@ def _decide_enforce_mode(
     if obstacles:
         return False, [f"watch mode only: {reason}" for reason in obstacles]
 
-    notes = [
-        f"enforce mode, but {row.message}"
-        for row in report_controllers(adapter, provider_controllers)
-        if row.severity is Severity.UNKNOWN
-    ]
+    notes = []
+    for row in report_controllers(adapter, provider_controllers):
+        if row.severity is Severity.UNKNOWN:
+            notes.append(f"enforce mode, but {row.message}")
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
     return True, notes
@@ -312,7 +309,23 @@ def suggest_strategy_edits(
     Pass `adapter` if the pool is a control plane. In enforce mode, runs skip an OnDelete worker pool.
     """
     version = get_str(pool, "apiVersion").rpartition("/")[2]
-    profile = _control_plane_profile(pool, adapter) if adapter else _worker_profile(pool, version)
+    if adapter:
+        profile = _PoolProfile(
+            scope=Scope.CONTROL_PLANE,
+            replicas=get_replicas(pool, *adapter.replicas_path),
+            strategy_path=adapter.strategy_path,
+            suggested_limits={"maxSurge": 0},
+            exemption="controlPlane: true",
+        )
+    else:
+        name = get_str(pool, "metadata", "name")
+        profile = _PoolProfile(
+            scope=Scope.WORKERS,
+            replicas=get_replicas(pool, "spec", "replicas"),
+            strategy_path=deployment_strategy_path(version),
+            suggested_limits={"maxSurge": 0, "maxUnavailable": 1},
+            exemption=f"machineDeployments: [{name}]",
+        )
     strategy = parse_strategy(pool, *profile.strategy_path)
     minimal_pool = replace(BLANK_POOL, scope=profile.scope, replicas=profile.replicas, strategy=strategy)
     rules = ", ".join(finding.rule for finding in check_pool_strategy(minimal_pool))
@@ -328,27 +341,6 @@ def suggest_strategy_edits(
 
     setting = f"exempt: {{{profile.exemption}}}"
     yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: {setting}"
-
-
-def _control_plane_profile(pool: Object, adapter: Adapter) -> _PoolProfile:
-    return _PoolProfile(
-        scope=Scope.CONTROL_PLANE,
-        replicas=get_replicas(pool, *adapter.replicas_path),
-        strategy_path=adapter.strategy_path,
-        suggested_limits={"maxSurge": 0},
-        exemption="controlPlane: true",
-    )
-
-
-def _worker_profile(pool: Object, version: str) -> _PoolProfile:
-    name = get_str(pool, "metadata", "name")
-    return _PoolProfile(
-        scope=Scope.WORKERS,
-        replicas=get_replicas(pool, "spec", "replicas"),
-        strategy_path=deployment_strategy_path(version),
-        suggested_limits={"maxSurge": 0, "maxUnavailable": 1},
-        exemption=f"machineDeployments: [{name}]",
-    )
 
 
 def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: Object) -> tuple[str, Object]:

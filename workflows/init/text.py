@@ -93,8 +93,10 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
 ) -> str:
     """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     kinds: list[Kind] = []
+    cluster_entries = ""
     for cluster in clusters:
         kinds += cluster.machine_kinds
+        cluster_entries += "\n".join(_cluster_lines(cluster)) + "\n"
     has_host_inventory = any((kind.group, f"{kind.name}Template") in INVENTORY_READERS for kind in kinds)
     uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
     is_any_enforced = any(cluster.is_enforced for cluster in clusters)
@@ -123,7 +125,7 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
         sync_period_line=sync_period_line,
         talosctl_line=_render_talosctl(clusters),
         bundle=json.dumps(bundle),
-        clusters="".join(map(_render_cluster, clusters)),
+        clusters=cluster_entries,
         events_enabled=json.dumps(argo.event_bus is not None),
         event_bus=_render_bus(argo.event_bus or EventBus()),
     )
@@ -170,12 +172,10 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
         yield f"      - {{{api}, machines: {kind.name}, templates: {kind.name}Template}}"
 
     if cluster.is_enforced:
-        hint = "detected; choose disks and uncomment" if cluster.storage_entries else "storage systems on the machines"
+        hint = "storage systems on the machines"
+        if cluster.storage_entries:
+            hint = "detected; choose disks and uncomment"
         yield f"    storage:                 # {hint}: docs/storage.md"
         for entry in cluster.storage_entries:
             yield f"    #   {format_storage_entry(entry)}"
         yield "    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"
-
-
-def _render_cluster(cluster: Cluster) -> str:
-    return "\n".join(_cluster_lines(cluster)) + "\n"

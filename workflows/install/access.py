@@ -176,18 +176,21 @@ def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> D
         else:
             accesses.append(access)
 
-    health_checks = [
-        result
-        for result in facts.health_check_results
-        if f"{result.namespace}/{result.cluster_name}" not in unconnected_names
-    ]
+    health_checks = []
+    for result in facts.health_check_results:
+        if f"{result.namespace}/{result.cluster_name}" not in unconnected_names:
+            health_checks.append(result)
+
+    volume_surveys = dict(facts.volume_surveys)
+    undrained_workloads = dict(facts.undrained_workloads)
+    for name in unconnected_names:
+        volume_surveys.pop(name, None)
+        undrained_workloads.pop(name, None)
     return replace(
         facts,
         pending_secret_names=frozenset(secrets),
         cluster_access=tuple(accesses),
         health_check_results=tuple(health_checks),
-        volume_surveys={name: survey for name, survey in facts.volume_surveys.items() if name not in unconnected_names},
-        undrained_workloads={
-            name: survey for name, survey in facts.undrained_workloads.items() if name not in unconnected_names
-        },
+        volume_surveys=volume_surveys,
+        undrained_workloads=undrained_workloads,
     )

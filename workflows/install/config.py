@@ -113,18 +113,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
 
 def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     """Yield how the file conflicts with the flags or this release, as the text that follows its path in an error."""
-    released_image = image.read_released_image()
-    if flags.image and flags.image.reference != site.image.reference:
-        yield f"has the image {site.image.reference}. Next: omit --image, or set {_format_image_key(flags.image)}"
-    if released_image and not flags.image:
-        is_other_release = released_image.name == site.image.name and released_image.tag != site.image.tag
-        if is_other_release:
-            cause = f"has the image of release {site.image.tag}, and this is {released_image.tag}"
-            yield f"{cause}. Next: set {_format_image_key(released_image)}"
-
-    configured_secrets = {secret.name for secret in site.pod_template.image_pull_secrets}
-    for secret in sorted(set(flags.pull_secrets) - configured_secrets):
-        yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
+    yield from _find_image_conflicts(site, flags)
 
     cluster_names = []
     for cluster in site.clusters:
@@ -138,6 +127,20 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
         yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
     if flags.applies_manifests and not site.bundle:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
+
+
+def _find_image_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
+    released_image = image.read_released_image()
+    if flags.image:
+        if flags.image.reference != site.image.reference:
+            yield f"has the image {site.image.reference}. Next: omit --image, or set {_format_image_key(flags.image)}"
+    elif released_image and released_image.name == site.image.name and released_image.tag != site.image.tag:
+        cause = f"has the image of release {site.image.tag}, and this is {released_image.tag}"
+        yield f"{cause}. Next: set {_format_image_key(released_image)}"
+
+    configured_secrets = {secret.name for secret in site.pod_template.image_pull_secrets}
+    for secret in sorted(set(flags.pull_secrets) - configured_secrets):
+        yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
 
 
 def _format_image_key(expected_image: Image) -> str:

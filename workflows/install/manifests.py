@@ -86,8 +86,10 @@ def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str |
 
 def may_create_a_namespace(root: Path) -> bool:
     """Return whether the user has added a Namespace to the overlay. `export` writes none."""
-    files = (path for path in root.glob("overlay/**/*.y*ml") if path.is_file())
-    return any(re.search(rb"(?m)^kind: *Namespace\b", path.read_bytes()) for path in files)
+    for path in root.glob("overlay/**/*.y*ml"):
+        if path.is_file() and re.search(rb"(?m)^kind: *Namespace\b", path.read_bytes()):
+            return True
+    return False
 
 
 def _require_permissions(client: Client, missing: list[objects.ObjectReference]) -> None:
@@ -126,7 +128,9 @@ def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | N
     if facts.site.enforced:
         management.install_permit_crd(client)
 
-    connection_flags = ["--kubeconfig", kubeconfig] if kubeconfig else []
+    connection_flags = []
+    if kubeconfig:
+        connection_flags += ["--kubeconfig", kubeconfig]
     if client.connection.context != IN_CLUSTER:
         # Name the context that the operator has agreed to, because the kubeconfig's current context may have changed.
         connection_flags += ["--context", client.connection.context]

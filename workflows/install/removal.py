@@ -47,12 +47,14 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
     _require_idle(client, site)
 
     steps = []
-    if backstop_objects := _list_backstop_objects(client, site):
+    backstop_objects = _list_backstop_objects(client, site)
+    if backstop_objects:
         stop = partial(_stop_backstop, client, site)
         steps.append(InstallStep("Stop the backstop", stop, _describe_deletions(backstop_objects)))
 
     permits, foreign_permits = _partition_permits(client, site)
-    if gate_objects := _list_gate_objects(client, site, permits):
+    gate_objects = _list_gate_objects(client, site, permits)
+    if gate_objects:
         remove = partial(_remove_gate, client, site, gate_objects)
         steps.append(
             InstallStep("Remove the gate", remove, _describe_deletions(gate_objects), warnings=GATE_REMOVAL_WARNINGS)

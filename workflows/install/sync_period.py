@@ -153,8 +153,10 @@ def with_previous_period(holder: Object, image: str) -> Object:
 def _restored_manager(manager: Object, previous_period: str) -> Object:
     """Return a provider's `spec.manager` with the previous period, if it still has the one that `install` set."""
     if manager.get("syncPeriod") in _SHORT_PERIOD_SPELLINGS:
-        other_fields = _without_period_field(manager)
-        return {**other_fields, "syncPeriod": previous_period} if previous_period else other_fields
+        restored = _without_period_field(manager)
+        if previous_period:
+            restored["syncPeriod"] = previous_period
+        return restored
     if previous_period and _period_in_additional_args(manager) == RECOMMENDED_PERIOD:
         return _with_period_in_additional_args(manager, previous_period)
     return manager

@@ -84,11 +84,14 @@ def run_hook(
 
     # The entries of `with` are part of the exported template, whereas the run's values are its inputs.
     constants = {key: overrides.get(key, text) for key, text in hook.with_.items()}
-    input_overrides = {key: text for key, text in overrides.items() if key not in constants}
     hook_under_test = hook.model_copy(update={"with_": constants})
     script = load_hook_template(site, Phase(phase), hook_under_test).get("script", {})
 
-    inputs = _sample_inputs(hook, Phase(phase)) | input_overrides
+    inputs = dict.fromkeys(hook.values, "")  # a value without a sample in this phase stays empty
+    inputs.update(SAMPLE_VALUES_BY_PHASE[Phase(phase)])
+    for key, text in overrides.items():
+        if key not in constants:
+            inputs[key] = text
     encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
     tag_values = inputs | constants | {ENCODED_VALUES_INPUT: encoded_inputs}
     variables = _resolve_environment(script, tag_values)
@@ -100,12 +103,6 @@ def run_hook(
         hidden_packages = _packages_missing_from_image()
     variables.update(env or {})
     return _execute(script["source"], variables, hidden_packages, timeout=hook.seconds)
-
-
-def _sample_inputs(hook: Hook, phase: Phase) -> dict[str, str]:
-    inputs = dict.fromkeys(hook.values, "")  # a value without a sample in this phase stays empty
-    inputs.update(SAMPLE_VALUES_BY_PHASE[phase])
-    return inputs
 
 
 def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> None:
@@ -200,7 +197,6 @@ def _runs_function(site: Site, hook: Hook, function: object) -> bool:
 
 @cache
 def _packages_missing_from_image() -> list[str]:
-    """Return the installed packages that the step image lacks."""
     missing = set()
     for name in ("workflows", *packages_distributions()):
         is_public_module = re.fullmatch(r"[A-Za-z]\w*", name)

@@ -211,12 +211,14 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
                 f"cluster {key} is in watch mode, so a change rolls out without waiting for this Workflow. "
                 "Next: set enforce: true and trigger: false on the cluster, then capi-rollout install"
             )
-        elif cluster.trigger and site.backstop == "all":
+        elif not cluster.trigger:
+            continue  # no run starts by itself
+        elif site.backstop == "all":
             yield (
                 f"cluster {key} has a trigger, and with `backstop: all` any change starts a run without waiting for "
                 "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
             )
-        elif cluster.trigger and site.adapter_of(cluster) and starts_runs_automatically:
+        elif site.adapter_of(cluster) and starts_runs_automatically:
             yield (
                 f"cluster {key} has a trigger, so a change to its control plane starts a run without waiting for "
                 "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"

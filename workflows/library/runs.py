@@ -169,35 +169,28 @@ def wait(  # noqa: PLR0913 - the connection arguments of `submit`
         RunError: The arguments are invalid, or the Workflow cannot be read.
     """
     time_limit = parse_timeout(timeout)
-    if not isinstance(run, Run | str):
-        raise RunError(f"run is {short_repr(run)}, expected the result of submit or the name of a Workflow")
-    if isinstance(run, Run):
-        if namespace or kubeconfig or context or service:
-            raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
-        if run.dry_run:
-            raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
-
     with translate_errors():
         if isinstance(run, Run):
+            if namespace or kubeconfig or context or service:
+                raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
+            if run.dry_run:
+                cause = f"{run.name} was a dry run, so there is nothing to wait for"
+                raise RunError(f"{cause}. Next: submit without dry_run")
             with closing(run._connect()) as backend:
                 outcome = workflow.wait(backend, run.manifest, time_limit)
-        else:
+        elif isinstance(run, str):
             namespace = namespace or ARGO_NAMESPACE
             # Only validate the name. The parser also requires a cluster, so pass a placeholder.
             parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
-                manifest = backend.get(WORKFLOW, namespace, run)
-                outcome = workflow.wait(backend, manifest, time_limit)
+                outcome = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), time_limit)
+        else:
+            raise RunError(f"run is {short_repr(run)}, expected the result of submit or the name of a Workflow")
 
     if isinstance(outcome, UnfinishedResult):
         raise StillRunning(outcome.sentence, outcome.exit)
-    return RunResult(
-        exit_code=int(outcome.exit),
-        message=outcome.reason,
-        pause_commands=outcome.commands,
-        findings=to_public_findings(outcome),
-    )
+    return RunResult(int(outcome.exit), outcome.reason, outcome.commands, to_public_findings(outcome))
 
 
 def connect_cluster(  # noqa: PLR0913 - the flags of the command
@@ -247,7 +240,9 @@ def resolve_target(
     if not isinstance(namespace, str | None):
         raise RunError(f"namespace is {short_repr(namespace)}, expected a name")
 
-    values = {} if cluster is None else {"clusterName": cluster}
+    values = {}
+    if cluster is not None:
+        values["clusterName"] = cluster
     for name, text in parameters_as_text(parameters).items():
         if name == "clusterName" and cluster not in (None, text):
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Snapshot
-from guards.kube.access import CAPI_GROUP, MACHINE, MACHINE_DEPLOYMENT
+from guards.kube.access import ANY_LABELS, CAPI_GROUP, MACHINE, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import KubeError, NotFound, NotServed
 from guards.kube.fields import get_str
@@ -29,7 +29,6 @@ from workflows.live.gate import exempt_deployment_names, is_gate_active
 
 MACHINE_POOL = "MachinePool"
 _NO_NAMESPACE = ""  # for a cluster-scoped object, or to list all namespaces
-_ANY_LABELS = ""
 EVIDENCE_TTL = timedelta(minutes=5)
 """How long `watch` reuses the evidence. While a gap contradicts the config, it is read at every poll."""
 
@@ -110,11 +109,11 @@ class GapReader:
 
     def _choose_provider(self, snapshot: Snapshot, evidence: GateEvidence) -> str:
         """Return the configured control-plane provider. If the parameters are not trusted, prefer the detected one."""
-        configured = self.parameters.control_plane_provider
-        if _trusts_parameters(evidence):
-            return configured
-        detected = [pool.provider for pool in snapshot.pools if pool.provider]
-        return detected[0] if detected else configured
+        if not _trusts_parameters(evidence):
+            for pool in snapshot.pools:
+                if pool.provider:
+                    return pool.provider
+        return self.parameters.control_plane_provider
 
     def _with_provider_evidence(
         self, evidence: GateEvidence, provider: str, namespace: str, cluster_selector: str
@@ -128,7 +127,7 @@ class GapReader:
             machines = self.cluster.list(MACHINE, namespace, cluster_selector, dict)
             evidence = replace(evidence, annotation_keys_by_machine=collect_annotation_keys(machines))
         with self._tolerate_read_errors("the provider's Deployment"):
-            all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, _ANY_LABELS, dict)
+            all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, ANY_LABELS, dict)
             deployments = find_provider_deployments(adapter, all_deployments, namespace)
             controllers = tuple(read_controller(deployment, adapter) for deployment in deployments)
             evidence = replace(evidence, controllers=controllers)

@@ -117,24 +117,24 @@ _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 
 
 def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Insight:
-    """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces the `defaults` below.
+    """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces those listed before it.
 
     The notice's text refers to its commands, which `status` prints below it.
     """
     message, commands = sentences.separate_commands(finding)
-    cause = f"{finding.machine} {finding.text}" if finding.machine else format_subject_and_cause(finding)
-    defaults: dict[str, Any] = {
+    cause = format_subject_and_cause(finding)
+    if finding.machine:
+        cause = f"{finding.machine} {finding.text}"
+    fields: dict[str, Any] = {
         "what": message,
         "commands": commands,
         "headline": cause,
         "details": tuple(split_clauses(cause)),
-    }
-    fixed_fields: dict[str, Any] = {
+        **overrides,
         "cause": cause,
         "key": f"{finding.subject} {finding.key}",
         "routine": finding.key == ROUTINE_WAIT_KEY,
     }
-    fields = defaults | overrides | fixed_fields
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 

@@ -74,8 +74,9 @@ def _unstored_waits(
     if not poll.snapshot.gate:
         return
 
-    # `delayed_machines_text` is the key of the removal that the wait delays.
-    delayed_removals = {(wait.pool, wait.delayed_machines_text) for wait in stored_waits if _delays_removal(wait)}
+    # `delayed_machines_text` is the key of the removal that the wait delays. A deadlock is stored as a wait too, but
+    # only describes the holds.
+    delayed_removals = {(wait.pool, wait.delayed_machines_text) for wait in stored_waits if wait.rule != "deadlock"}
     for pool in poll.snapshot.pools:
         for removal in predict_removals(poll, pool):
             if active_run and active_run.is_suspended_in_argo:
@@ -88,11 +89,6 @@ def _unstored_waits(
             has_stored_wait = (pool.reference, removal.key) in delayed_removals
             if not has_stored_wait and removal.permit.uid not in permitted_uids:
                 yield from predict_waits(poll, pool, removal)
-
-
-def _delays_removal(wait: Wait) -> bool:
-    """Return whether the wait delays a removal. A deadlock is stored as a wait too, but only describes the holds."""
-    return wait.rule != "deadlock"
 
 
 def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:

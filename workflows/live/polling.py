@@ -80,7 +80,7 @@ class SituationReader:
         run = select_current_run(runs)
         queued_runs = tuple(other for other in runs if other.is_active and other is not run)
         lease_state, holder = self.poller.call_with_retries(self.read_lease)
-        if holder and _has_ended(holder, runs):
+        if holder and any(holder.matches_run(other) for other in runs if not other.is_active):
             holder = None  # a run that is terminated leaves its Lease behind
 
         last_run_ended_at = lease_state.last_run.recorded_at if lease_state.last_run else None
@@ -231,10 +231,6 @@ class SituationReader:
         return lease_state, holder
 
 
-def _has_ended(holder: LeaseHolder, runs: list[Run]) -> bool:
-    return any(holder.matches_run(run) for run in runs if not run.is_active)
-
-
 def _was_run_just_active(now: datetime, holder: LeaseHolder | None, last_run_ended_at: datetime | None) -> bool:
     """Return whether a run has renewed the Lease, or has ended, within the Lease's duration."""
     if holder and holder.renewed_at and now - holder.renewed_at < LEASE_DURATION:
@@ -258,8 +254,7 @@ def _initial_run_state(
         return with_history(RunState(started_at=snapshot.taken_at), lease_state)
 
     run_state = restore_run_state(stored, renewed_at, snapshot.taken_at)
-    is_watch_mode = snapshot.gate is None
-    if is_watch_mode:
+    if snapshot.gate is None:  # watch mode
         return run_state
 
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
@@ -295,8 +290,7 @@ def _with_pinned_templates(
     run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None
 ) -> RunState:
     """Pin the machine template that each pool had when the active run started, or without one the current template."""
-    is_watch_mode = snapshot.gate is None
-    if is_watch_mode:
+    if snapshot.gate is None:  # watch mode
         return run_state
 
     templates = {pool.uid: pool.template_fingerprint for pool in snapshot.pools}

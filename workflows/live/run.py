@@ -115,27 +115,23 @@ class Run:
 
 
 def parse_run(workflow: Object) -> Run:
-    """Parse a Workflow into a Run. Raises Malformed."""
+    """Raises Malformed."""
     phase = get_str(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
     blocked_essential_nodes = _find_blocked_essential_nodes(workflow)
-    # A blocked step that every run needs explains more than a blocked hook.
-    blocked_nodes = blocked_essential_nodes
-    if not blocked_nodes:
-        blocked_nodes = [node for node in nodes_by_id(workflow).values() if _is_blocked(node)]
-
     parameters = dict(_parameters(workflow))
     trigger_generation = parameters.get("tcpGeneration", "")  # "tcp" stands for TalosControlPlane
     cluster_namespace = parameters.get("clusterNamespace", "")
     cluster_name = parameters.get("clusterName", "")
-
     result = read_run_result(workflow)
     has_failed = result is not None and bool(result.exit)
     suspension = None
     queued_since = None
+    approval_ids = frozenset[str]()
     if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
         suspension = suspensions.find_active_suspension(workflow)
         queued_since = in_queue_since(workflow)
+        approval_ids = read_given_approvals(workflow)
 
     return Run(
         name=require_str(workflow, "metadata", "name"),
@@ -148,7 +144,7 @@ def parse_run(workflow: Object) -> Run:
         ended_at=get_time(workflow, "status", "finishedAt"),
         phase=phase,
         current_step_name=_current_step_name(steps, suspension, queued_since),
-        blocked_reason=_blocked_reason(workflow, phase, blocked_nodes),
+        blocked_reason=_blocked_reason(workflow, phase, blocked_essential_nodes),
         result=result,
         replaced_count=count_replaced_machines(workflow) if result else None,
         parameters=parameters,
@@ -161,7 +157,7 @@ def parse_run(workflow: Object) -> Run:
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
         has_pod_start_failure=bool(blocked_essential_nodes),
-        approval_ids=frozenset() if result else read_given_approvals(workflow),
+        approval_ids=approval_ids,
         last_step_at=_last_step_time(steps),
         mutex_holder=find_blocking_workflow(workflow, cluster_namespace, cluster_name),
         failed_hook_and_node_id=first_failed_hook(nodes_by_id(workflow)) if has_failed else None,
@@ -195,7 +191,9 @@ def _current_step_name(
     return QUEUE_TEMPLATE if queued_since else ""
 
 
-def _blocked_reason(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
+def _blocked_reason(workflow: Object, phase: str, blocked_essential_nodes: list[Object]) -> str:
+    # A blocked step that every run needs explains more than a blocked hook.
+    blocked_nodes = blocked_essential_nodes or [node for node in nodes_by_id(workflow).values() if _is_blocked(node)]
     if blocked_nodes:
         return _node_message(blocked_nodes[-1])
     if phase == "Pending":  # such as a Workflow that waits for its mutex

@@ -83,9 +83,14 @@ def exported_templates(site: Site) -> list[Manifest]:
     if not describe_exceeded_limit(unsplit):
         return [unsplit]
 
-    all_templates = unsplit["spec"]["templates"]
-    (entrypoint,) = (template for template in all_templates if "steps" in template)
-    scripts = [template for template in all_templates if "script" in template]
+    scripts = []
+    kept_templates = []
+    for template in unsplit["spec"]["templates"]:
+        if "script" in template:
+            scripts.append(template)
+        else:
+            kept_templates.append(template)
+    (entrypoint,) = (template for template in kept_templates if "steps" in template)
     # `split_by_size` takes pairs of an item and the content to measure, which are the same here.
     script_batches = split_by_size([(script, script) for script in scripts], MAX_OBJECT_BYTES)
 
@@ -95,7 +100,6 @@ def exported_templates(site: Site) -> list[Manifest]:
         step_manifests.append(unsplit | {"metadata": metadata, "spec": {"templates": templates}})
         _redirect_calls(entrypoint, templates, owner=name)
 
-    kept_templates = [template for template in all_templates if "script" not in template]
     entrypoint_spec = unsplit["spec"] | {"templates": kept_templates}
     return [unsplit | {"spec": entrypoint_spec}, *step_manifests]
 
@@ -241,14 +245,20 @@ def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | No
         namespaces = [site.argo.namespace]
 
     # A step sees all control planes of its namespaces, including those of other steps.
-    untriggered = [cluster for cluster in site.clusters if cluster.namespace in namespaces and not cluster.trigger]
+    untriggered = []
+    for cluster in site.clusters:
+        if cluster.namespace in namespaces and not cluster.trigger:
+            untriggered.append(f"{cluster.namespace}/{cluster.name}")
+
+    starts = BackstopStarts.LOST_EVENTS.value  # what `backstop: true` stands for
+    if isinstance(site.backstop, str):
+        starts = site.backstop
     values = {
         "namespaces": ",".join(namespaces),
         "controlPlanes": _format_control_planes(site, clusters, namespaces),
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
-        "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in untriggered),
-        # `backstop: true` in the config file stands for LOST_EVENTS.
-        "starts": site.backstop if isinstance(site.backstop, str) else BackstopStarts.LOST_EVENTS.value,
+        "skipClusters": ",".join(untriggered),
+        "starts": starts,
         "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",
         "instanceId": site.argo.instance_id,

@@ -16,7 +16,7 @@ import re
 import warnings
 from collections.abc import Iterator
 from itertools import chain
-from typing import Any, cast
+from typing import cast
 
 import yaml
 
@@ -47,8 +47,7 @@ _FIXED_SPEC_FIELDS = {
 }
 """The fields of the WorkflowTemplate's spec that must stay as they are. Each has the words for its error message."""
 
-_ANY_TEMPLATE_REF = "(templateRef)"
-"""Stands for any `templateRef` among the names of the called templates."""
+_ANY_TEMPLATE_REF = "(templateRef)"  # stands for any `templateRef` among the names of the called templates
 
 _EDITABLE_POD_FIELDS = frozenset((
     "affinity", "annotations", "archiveLocation", "hostAliases", "metadata", "metrics", "nodeSelector",
@@ -67,6 +66,8 @@ _FIXED_POD_FIELDS = (
     "terminationGracePeriodSeconds",
 )
 """The fields of a pod that a `podSpecPatch` must not set."""
+
+_StepGroups = list[list[Manifest]]  # a template's `steps`: the steps of one group run in parallel
 
 
 def apply_customize(site: Site, generated: Manifest) -> Manifest:
@@ -224,7 +225,7 @@ def _check_templates(generated_spec: Manifest, customized_spec: Manifest) -> Ite
     yield from _check_calls(additions, generated_templates, customized_names)
 
 
-def _check_step_order(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[str]:
+def _check_step_order(generated_groups: _StepGroups, customized_groups: _StepGroups) -> Iterator[str]:
     """Allow further groups of steps between the generated ones, which stay alone in their groups."""
     changed = _generated_step_names([group for group in generated_groups if group not in customized_groups])
     generated_names = _generated_step_names(generated_groups)
@@ -243,9 +244,10 @@ def _find_additions(
     generated_spec: Manifest, customized_spec: Manifest, generated_templates: dict[str, Manifest]
 ) -> list[Manifest]:
     """Return the lifecycle hooks, steps and templates that the user has added. Each of them can call a template."""
-    additions = [
-        hook for event, hook in customized_spec.get("hooks", {}).items() if event not in generated_spec["hooks"]
-    ]
+    additions = []
+    for event, hook in customized_spec.get("hooks", {}).items():
+        if event not in generated_spec["hooks"]:
+            additions.append(hook)
     for template in customized_spec.get("templates", []):
         name = template.get("name", "")
         if name == generated_spec["entrypoint"]:
@@ -255,12 +257,11 @@ def _find_additions(
     return additions
 
 
-def _generated_step_names(groups: list[Any]) -> list[str]:
-    """Return the steps' names. Argo nests steps in parallel groups, but each generated group has only one step."""
-    return [group[0]["name"] for group in groups]
+def _generated_step_names(groups: _StepGroups) -> list[str]:
+    return [group[0]["name"] for group in groups]  # each generated group has only one step
 
 
-def _added_steps(generated_groups: list[Any], customized_groups: list[Any]) -> Iterator[Manifest]:
+def _added_steps(generated_groups: _StepGroups, customized_groups: _StepGroups) -> Iterator[Manifest]:
     generated_names = _generated_step_names(generated_groups)
     for group in customized_groups:
         for step in group:
@@ -277,7 +278,7 @@ def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
 
 
 def _check_calls(
-    additions: list[Any], generated_templates: dict[str, Manifest], customized_names: list[str]
+    additions: list[Manifest], generated_templates: dict[str, Manifest], customized_names: list[str]
 ) -> Iterator[str]:
     """Allow the added parts to call only added templates."""
     for name in dict.fromkeys(_called_templates(additions)):
@@ -289,7 +290,7 @@ def _check_calls(
             yield f"calls a template {name} that it does not add"
 
 
-def _called_templates(part: Any) -> Iterator[str]:
+def _called_templates(part: object) -> Iterator[str]:
     """Yield the names of the templates that the steps, tasks and lifecycle hooks in a part of the manifest call."""
     if isinstance(part, list):
         for element in part:
@@ -357,7 +358,7 @@ def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
     return [key for key in {**old, **new} if old.get(key) != new.get(key)]
 
 
-def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:
+def _keeps_entries(old: list[Manifest], new: list[Manifest] | None) -> bool:
     """Return whether every old entry is unchanged, and no added entry overrides one by using its name."""
     new = new or []
     names = [entry.get("name") for entry in old]

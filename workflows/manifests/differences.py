@@ -1,10 +1,9 @@
 """Locate the differences between two manifests, as paths such as `spec.templates[0].name`."""
 
 from collections.abc import Iterator
-from typing import Any
 
 
-def find_differing_paths(left: Any, right: Any, path: str = "") -> Iterator[str]:
+def find_differing_paths(left: object, right: object, path: str = "") -> Iterator[str]:
     """Yield the path of each value in which two manifests differ."""
     if isinstance(left, dict) and isinstance(right, dict):
         for key in {**left, **right}:

@@ -5,7 +5,6 @@ No generated kustomization sets `namespace:`, because that would move the Roles 
 
 import re
 from collections.abc import Collection
-from typing import Any
 
 from workflows.manifests.argo import talosctl
 from workflows.manifests.metadata import Manifest
@@ -46,7 +45,6 @@ def transformer_config(site: Site) -> Manifest:
 
 
 def kustomization(*resources: str, **extra_fields: object) -> Manifest:
-    """Return a kustomization that lists these files or folders."""
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
@@ -140,10 +138,13 @@ def missing_entries(required: Manifest, actual: Manifest) -> Manifest:
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
     actual_lists = _list_fields(actual)
-    missing = {}
+    missing: Manifest = {}
     for key, required_entries in _list_fields(required).items():
-        missing[key] = _subtract_entries(required_entries, actual_lists.get(key, []))
-    return _without_empty(missing)
+        actual_names = [_entry_name(entry) for entry in actual_lists.get(key, [])]
+        for entry in required_entries:
+            if _entry_name(entry) not in actual_names:
+                missing.setdefault(key, []).append(entry)
+    return missing
 
 
 def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
@@ -151,18 +152,16 @@ def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
 
     Kustomize would fail on them.
     """
-
-    def is_missing_file(entry: Any) -> bool:
-        if not isinstance(entry, str):
-            return False
-        name = _entry_name(entry)
-        is_local_yaml = name.endswith((".yaml", ".yml")) and "/" not in name
-        return bool(is_local_yaml) and name not in files
-
-    dangling = {}
+    dangling: Manifest = {}
     for key, entries in _list_fields(actual).items():
-        dangling[key] = [entry for entry in entries if is_missing_file(entry)]
-    return _without_empty(dangling)
+        for entry in entries:
+            if not isinstance(entry, str):
+                continue
+            name = entry.removeprefix("./")
+            is_local_yaml = name.endswith((".yaml", ".yml")) and "/" not in name
+            if is_local_yaml and name not in files:
+                dangling.setdefault(key, []).append(entry)
+    return dangling
 
 
 def find_image_entries(actual: Manifest, name: str) -> list[Manifest]:
@@ -171,20 +170,11 @@ def find_image_entries(actual: Manifest, name: str) -> list[Manifest]:
     return [image for image in images if isinstance(image, dict) and image.get("name") == name]
 
 
-def _list_fields(content: Manifest) -> dict[str, list[Any]]:
+def _list_fields(content: Manifest) -> dict[str, list[object]]:
     return {key: value for key, value in content.items() if isinstance(value, list)}
 
 
-def _without_empty(lists: Manifest) -> Manifest:
-    return {key: entries for key, entries in lists.items() if entries}
-
-
-def _subtract_entries(required: list[Any], actual: list[Any]) -> list[Any]:
-    actual_names = [_entry_name(entry) for entry in actual]
-    return [entry for entry in required if _entry_name(entry) not in actual_names]
-
-
-def _entry_name(entry: Any) -> Any:
+def _entry_name(entry: object) -> str | None:
     """Return what identifies a kustomization entry: its file name, its image name or its patch's path."""
     if isinstance(entry, dict):
         entry = entry.get("name") or entry.get("path")

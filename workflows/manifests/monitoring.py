@@ -40,6 +40,9 @@ from workflows.site import Cluster, Site
 NAME = "capi-rollout"
 MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
 _ACTIVE_LEASE_SECONDS = 300  # a run counts as active if it has renewed its Lease within this time
+_EXPLAIN_COMMAND = (
+    "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
+)
 
 _ARGO_PREFIX = "argo_workflows_"
 FAILED_RUNS = f'{_ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
@@ -103,9 +106,7 @@ def _general_alerts() -> Iterator[Manifest]:
             "Certificates of {{ $labels.namespace }}/{{ $labels.cluster_name }} "
             "expire at {{ $value | humanizeTimestamp }}"
         ),
-        next_command=(
-            "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
-        ),
+        next_command=_EXPLAIN_COMMAND,
     )
     yield _build_alert(
         "CapiRolloutFailed",
@@ -155,9 +156,7 @@ def _attention_alert() -> Manifest:
             "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
             + _expiry_suffix("$labels.namespace $labels.cluster_name")
         ),
-        next_command=(
-            "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
-        ),
+        next_command=_EXPLAIN_COMMAND,
     )
 
 

@@ -75,6 +75,7 @@ CLUSTERS_PER_ROLE = 500  # a Role lists each cluster's Lease and RolloutPermit b
 
 _CORE_GROUP = ""
 _RBAC_GROUP = "rbac.authorization.k8s.io"
+_EVENTS_ACCOUNTS = (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT)  # their pods run Argo Events' image, beside the EventBus
 
 
 class BoundRole(NamedTuple):
@@ -102,8 +103,9 @@ def build_manifests(site: Site) -> list[Manifest]:
 
 
 def list_bound_roles(site: Site) -> Iterator[BoundRole]:
-    """Yield every exported Role with the ServiceAccounts bound to it."""
-    step_accounts = (RUNNER_ACCOUNT, REMEDIATOR_ACCOUNT) if site.remediation.enabled else (RUNNER_ACCOUNT,)
+    step_accounts: tuple[str, ...] = (RUNNER_ACCOUNT,)
+    if site.remediation.enabled:
+        step_accounts += (REMEDIATOR_ACCOUNT,)
     run_rules: tuple[RbacRule, ...] = RUN_RULES
     if site.has_hooks or talosctl.sidecar_image(site):
         run_rules += POD_EVENT_RULES
@@ -111,7 +113,7 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     if site.has_hooks:
         hook_accounts = (HOOK_ACCOUNT, *user_service_account_names(site))
         yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, service_account_names=hook_accounts)
-    if any(isinstance(hook, StorageHook) for phase in Phase for hook in site.hooks_in(phase)):
+    if _has_storage_steps(site):
         yield BoundRole(STORAGE_ACCOUNT, site.argo.namespace, STORAGE_STEP_RULES, (STORAGE_ACCOUNT,))
 
     reader_accounts = (*step_accounts, DRILL_ACCOUNT)
@@ -127,6 +129,14 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     yield from _optional_account_roles(site)
 
 
+def _has_storage_steps(site: Site) -> bool:
+    for phase in Phase:
+        for hook in site.hooks_in(phase):
+            if isinstance(hook, StorageHook):
+                return True
+    return False
+
+
 def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[BoundRole]:
     """Yield the Roles of runs and drills in a namespace that holds Clusters."""
     provider_kinds = _provider_kinds(site, namespace)
@@ -135,10 +145,9 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
     for account in accounts:
         is_remediator = account == REMEDIATOR_ACCOUNT
         for name, clusters in _split_into_roles(account, site.clusters_in(namespace)):
-            enforced = [cluster for cluster in clusters if site.enforces(cluster)]
-            leases = tuple(lease_name(cluster.name) for cluster in clusters)
-            leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
-            permits = tuple(permit_name(cluster.name) for cluster in enforced)
+            leases = _lease_names(clusters)
+            leases += tuple(attention_lease_name(cluster.name) for cluster in clusters if site.enforces(cluster))
+            permits = _permit_names(site, clusters)
             rules = cluster_rbac_rules(
                 machine_resources, leases, remediator=is_remediator, permits=permits, providers=provider_kinds
             )
@@ -161,7 +170,6 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
 
 
 def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
-    """Yield the Roles of the backstop in a namespace that holds Clusters."""
     provider_kinds: list[Kind] = []
     for adapter in site.adapters_in(namespace):
         provider_kinds += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
@@ -169,9 +177,7 @@ def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
             provider_kinds += site.infrastructure_in(namespace)
 
     for name, clusters in _split_into_roles(BACKSTOP_NAME, site.clusters_in(namespace)):
-        leases = tuple(lease_name(cluster.name) for cluster in clusters)
-        permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-        rules = backstop_rbac_rules(tuple(provider_kinds), leases, permits)
+        rules = backstop_rbac_rules(tuple(provider_kinds), _lease_names(clusters), _permit_names(site, clusters))
         yield BoundRole(name, namespace, rules, service_account_names=(BACKSTOP_NAME,))
 
 
@@ -211,16 +217,22 @@ def _guards_account_roles(site: Site) -> Iterator[BoundRole]:
 
 def _guards_account_rules(site: Site, clusters: Sequence[Cluster]) -> Iterator[RbacRule]:
     """Yield the rules with which users' scripts read these clusters' Leases, RolloutPermits and templates."""
-    leases = tuple(lease_name(cluster.name) for cluster in clusters)
-    yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), resource_names=leases)
+    yield RbacRule(LEASE.group, (LEASE.plural,), verbs=("get",), resource_names=_lease_names(clusters))
 
-    enforced = [cluster for cluster in clusters if site.enforces(cluster)]
-    permits = tuple(permit_name(cluster.name) for cluster in enforced)
+    permits = _permit_names(site, clusters)
     if permits:  # a rule without names would apply to all RolloutPermits
         yield RbacRule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), verbs=("get",), resource_names=permits)
-    if site.preconditions.references:
-        for cluster in enforced:
+    for cluster in clusters:
+        if site.preconditions.references and site.enforces(cluster):
             yield from checks.template_rbac_rules(site, cluster)
+
+
+def _lease_names(clusters: Sequence[Cluster]) -> tuple[str, ...]:
+    return tuple(lease_name(cluster.name) for cluster in clusters)
+
+
+def _permit_names(site: Site, clusters: Sequence[Cluster]) -> tuple[str, ...]:
+    return tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
 
 
 def _split_into_roles(name: str, clusters: Sequence[Cluster]) -> Iterator[tuple[str, Sequence[Cluster]]]:
@@ -253,14 +265,16 @@ def _service_account(site: Site, name: str) -> Manifest:
     """
     account = build_manifest("v1", "ServiceAccount", build_metadata(name, service_account_namespace(site, name)))
     secrets = site.pod_template.image_pull_secrets
-    if secrets and name not in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT):  # those two run the image of Argo Events
+    if secrets and name not in _EVENTS_ACCOUNTS:
         account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
     return account
 
 
 def service_account_namespace(site: Site, account: str) -> str:
     """Return the namespace of a ServiceAccount, which is that of its pods."""
-    return site.trigger_namespace if account in (SENSOR_ACCOUNT, EVENT_SOURCE_ACCOUNT) else site.argo.namespace
+    if account in _EVENTS_ACCOUNTS:
+        return site.trigger_namespace
+    return site.argo.namespace
 
 
 def user_service_account_names(site: Site) -> tuple[str, ...]:
@@ -278,6 +292,10 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
         # Several installations can share a management cluster, so a ClusterRole's name includes the run namespace.
         name = f"{name}.{site.argo.namespace}"
 
+    subjects = []
+    for account in accounts:
+        account_namespace = service_account_namespace(site, account)
+        subjects.append({"kind": "ServiceAccount", "name": account, "namespace": account_namespace})
     rule_manifests = [_rule_manifest(rule) for rule in rules]
     role = build_manifest(f"{_RBAC_GROUP}/v1", kind, build_metadata(name, namespace), rules=rule_manifests)
     binding = build_manifest(
@@ -285,10 +303,7 @@ def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Mani
         f"{kind}Binding",
         build_metadata(name, namespace),
         roleRef={"apiGroup": _RBAC_GROUP, "kind": kind, "name": name},
-        subjects=[
-            {"kind": "ServiceAccount", "name": subject, "namespace": service_account_namespace(site, subject)}
-            for subject in accounts
-        ],
+        subjects=subjects,
     )
     return role, binding
 

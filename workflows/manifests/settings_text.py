@@ -27,8 +27,7 @@ _to_camel_case = lru_cache(64)(to_camel)
 
 _UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
 """Matches a character that must be escaped: the first brace of `{{`, a `$`, or one outside printable ASCII."""
-_UNSAFE_IN_BLOCK = r"\{\{|\$|[^\x20-\x7e\n]"
-"""The same for a literal block, which may also hold line breaks."""
+_UNSAFE_IN_BLOCK = r"\{\{|\$|[^\x20-\x7e\n]"  # the same for a literal block, which may also hold line breaks
 _FRAGILE_WHITESPACE = r"^\s| \n| \Z|\n\n\Z"
 """Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}

@@ -26,8 +26,7 @@ MAX_SETTINGS_BYTES = 32 * KIB
 Argo passes all of a step's inputs to its pod in one environment variable of limited size. That variable holds two
 copies of the parameters, and escaped quotes make one copy even larger.
 """
-MAX_CEL_CHARS = 100_000
-"""Maximum length of one CEL expression, in characters."""
+MAX_CEL_CHARS = 100_000  # of one expression
 
 
 def json_size(value: object) -> int:

@@ -62,11 +62,12 @@ def find_pools_to_pause(poll: Poll) -> tuple[Pool, ...]:
     for counts in count_budgets(poll):
         if _is_certainly_exceeded(counts, poll):
             exceeded_scopes.update(_scopes_of_budget(counts, poll))
-    return tuple(
-        pool
-        for pool in pools_not_fully_paused(snapshot)
-        if pool.scope in exceeded_scopes and not is_pool_held(snapshot, pool)
-    )
+
+    pools = []
+    for pool in pools_not_fully_paused(snapshot):
+        if pool.scope in exceeded_scopes and not is_pool_held(snapshot, pool):
+            pools.append(pool)
+    return tuple(pools)
 
 
 def _is_certainly_exceeded(counts: BudgetCounts, poll: Poll) -> bool:

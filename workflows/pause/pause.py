@@ -212,11 +212,11 @@ def read_brake_author(resource: Object) -> str:
 
 def _annotation_managers(resource: Object) -> set[str]:
     """Return the field managers that own the object's paused annotation."""
-    return {
-        get_str(entry, "manager")
-        for entry in get_list(resource, "metadata", "managedFields")
-        if f"f:{PAUSED_ANNOTATION}" in get_dict(entry, "fieldsV1", "f:metadata", "f:annotations")
-    }
+    managers = set()
+    for entry in get_list(resource, "metadata", "managedFields"):
+        if f"f:{PAUSED_ANNOTATION}" in get_dict(entry, "fieldsV1", "f:metadata", "f:annotations"):
+            managers.add(get_str(entry, "manager"))
+    return managers
 
 
 def _add_pause(resource: Object, value: str) -> Object | None:

@@ -50,7 +50,6 @@ def release_pools(
 
 
 def _read_pauses_by_pool(client: ManagementCluster, snapshot: Snapshot) -> dict[Pool, list[PauseAnnotation]]:
-    """Read the paused annotations of each pool that is paused or has a paused Machine."""
     by_pool = {}
     for pool in snapshot.pools:
         if pool.paused_object_names or any(machine.paused for machine in snapshot.machines_in_pool(pool)):
@@ -155,9 +154,10 @@ def find_parallel_pools(poll: Poll, released_pools: Collection[Pool]) -> tuple[P
 def _release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[str]:
     """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
-    unready_names = [
-        machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)
-    ]
+    unready_names = []
+    for machine in snapshot.machines:
+        if machine.deleting_since is None and not is_ready(machine):
+            unready_names.append(machine.name)
     if unready_names and (not are_all_pools_gated(snapshot) or active_overrides(snapshot)):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(unready_names)}"
 
@@ -171,7 +171,8 @@ def _parallel_rollout_warning(poll: Poll, parallel_pools: Sequence[Pool], releas
         f"warning: {names} would roll out in parallel, each with a machine down at the same time; "
         f"the budget is {poll.parameters.max_concurrent_unavailable}."
     )
-    if already_rolling := [pool.name for pool in parallel_pools if pool not in released]:
+    already_rolling = [pool.name for pool in parallel_pools if pool not in released]
+    if already_rolling:
         yield f"Wait until {', '.join(already_rolling)} has finished."
     else:
         yield f"Release one pool at a time:\n  {release_pool_command(poll.snapshot, parallel_pools[0])}"

@@ -14,7 +14,6 @@ from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Parameters, Scope
 from workflows.gitops.range_analysis import ClusterKey, PoolChange, RangeAnalysis, with_live_protection_notices
 from workflows.live.gate import exempt_deployment_names
-from workflows.live.insight import Insight
 from workflows.plan.preview import RunPreview
 
 T = TypeVar("T")
@@ -70,14 +69,15 @@ def split_exempt_changes(
 ) -> tuple[RangeAnalysis, tuple[PoolChange, ...]]:
     """Split off the changes of exempt MachineDeployments, whose machines a run does not read."""
     exempt_names = exempt_deployment_names(parameters)
-    cluster_changes = select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster)
-    worker_changes = [change for change in cluster_changes if change.pool.scope is Scope.WORKERS]
-    exempt = tuple(change for change in worker_changes if change.pool.name in exempt_names)
+    exempt = []
+    for change in select_for_cluster(analysis.rollouts_by_cluster, snapshot.cluster):
+        if change.pool.scope is Scope.WORKERS and change.pool.name in exempt_names:
+            exempt.append(change)
 
     gated_changes = {}
     for cluster_key, changes in analysis.rollouts_by_cluster.items():
         gated_changes[cluster_key] = [change for change in changes if change not in exempt]
-    return replace(analysis, rollouts_by_cluster=gated_changes), exempt
+    return replace(analysis, rollouts_by_cluster=gated_changes), tuple(exempt)
 
 
 def add_range_analysis(preview: RunPreview, analysis: RangeAnalysis, snapshot: Snapshot) -> RunPreview:
@@ -87,21 +87,15 @@ def add_range_analysis(preview: RunPreview, analysis: RangeAnalysis, snapshot: S
     """
     unevaluated = (*preview.unevaluated_changes, *_unevaluated_changes(analysis, snapshot))
     gaps = select_for_cluster(analysis.gate_gaps_by_cluster, snapshot.cluster)
+    reductions = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
     return replace(
         preview,
         revision_range=analysis.revision_range,
-        git_notices=_git_notices(analysis, snapshot),
+        git_notices=with_live_protection_notices(snapshot, reductions, analysis.notices),
         other_cluster_pool_names=tuple(_pools_outside_cluster(analysis, snapshot)),
         unevaluated_changes=tuple(dict.fromkeys(unevaluated)),
         breaks_gate=any(gap.contradicts_config for gap in gaps),
     )
-
-
-def _git_notices(analysis: RangeAnalysis, snapshot: Snapshot) -> tuple[Insight, ...]:
-    """Return the notices from git, with those about `protect` checked against the live RolloutPermit."""
-
-    reductions = select_for_cluster(analysis.reductions_by_cluster, snapshot.cluster)
-    return with_live_protection_notices(snapshot, reductions, analysis.notices)
 
 
 def _unevaluated_changes(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterator[str]:

@@ -156,7 +156,7 @@ def _preview_cluster(
         try:
             reader = create_reader(client, unscoped_target)
             preview = preview_run(
-                reader, target.parameters, analysis, deadline=target.run_deadline, given=target.arguments
+                reader, target.parameters, analysis, deadline=target.run_deadline, passed_names=target.arguments
             )
         except UnreadableLease as error:
             raise CommandError(error.exit, str(error)) from error

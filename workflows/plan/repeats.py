@@ -45,12 +45,17 @@ def collapse_repeated_notices(document: Plan | Commits) -> Iterator[Insight]:
 
 def _merge_unchecked_references(notices: Sequence[Insight]) -> Sequence[Insight]:
     """Return the notices, with a single one for all the referenced objects that may be applied from elsewhere."""
-    unchecked = [notice for notice in notices if notice.unchecked_object]
+    unchecked = []
+    others = []
+    for notice in notices:
+        if notice.unchecked_object:
+            unchecked.append(notice)
+        else:
+            others.append(notice)
     if len(unchecked) < 2:
         return notices
 
     names = join_truncated(dict.fromkeys(notice.unchecked_object for notice in unchecked), MAX_FINDINGS)
     text = f"not checked, because they may be applied from outside this tree: {names}"
     merged = unchecked[0].model_copy(update={"what": text, "impact": "`-o yaml` lists each reference.", "commands": ()})
-    others = [notice for notice in notices if not notice.unchecked_object]
     return sort_by_severity((*others, merged))

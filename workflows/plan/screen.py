@@ -43,9 +43,10 @@ def render_plan(document: Plan | Commits, width: int, *, files: bool = False) ->
 
 def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
     """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
-    if not list_cluster_plans(document):
+    plans = list_cluster_plans(document)
+    if not plans:
         yield _wrap(headline_without_plans(document), width)
-    for plan in list_cluster_plans(document):
+    for plan in plans:
         yield _header_lines(plan, width)
         for pool in plan.pools:
             yield _pool_lines(pool, width)

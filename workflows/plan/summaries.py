@@ -82,7 +82,6 @@ def format_estimate(plan: Plan) -> str:
 
 
 def format_headline(plan: Plan) -> str:
-    """Return a one-sentence summary of the plan."""
     unread = f"; not read: {join_truncated(plan.unread)}" if plan.unread else ""
     may_start = not plan.decision or plan.decision == Decision.ROLL  # an offline plan has no decision
     is_rolling = bool(plan.pools) and may_start
@@ -111,8 +110,9 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
     rolling_counts = []
     on_delete_counts = []
     for pool in plan.pools:
-        # Where the machines were not read, all of them count.
-        were_machines_read = _is_live(plan) and not _is_exempt_deployment(pool)
+        # Where the machines were not read, all of them count. Those of an exempt MachineDeployment never are.
+        is_exempt_deployment = pool.exempt and pool.scope is Scope.WORKERS
+        were_machines_read = _is_live(plan) and not is_exempt_deployment
         count = _replacement_count(pool) if were_machines_read else pool.replicas
         if pool.strategy == ON_DELETE:
             on_delete_counts.append(count)
@@ -142,12 +142,9 @@ def _not_checked_suffix(plan: Plan) -> str:
         subjects.append(join_truncated(plan.not_checked))
     if plan.commits and _is_feasible(plan):
         subjects += NOT_CHECKED_FOR_COMMITS if _is_live(plan) else NOT_CHECKED_OFFLINE
-    return f"; not checked: {', '.join(subjects)}" if subjects else ""
-
-
-def _is_exempt_deployment(pool: PoolPlan) -> bool:
-    """Return whether the pool is an exempt MachineDeployment, whose machines `plan` does not read."""
-    return pool.exempt and pool.scope is Scope.WORKERS
+    if not subjects:
+        return ""
+    return f"; not checked: {', '.join(subjects)}"
 
 
 def _replacement_count(pool: PoolPlan) -> int:
@@ -178,7 +175,6 @@ def describe_removal(removal: PoolRemoval) -> str:
 
 
 def describe_pool_rollout(pool: PoolPlan) -> str:
-    """Return a one-line description of how the pool rolls out."""
     were_machines_read = bool(pool.machines or pool.under_way)
     count = _replacement_count(pool) if were_machines_read else pool.replicas
     if pool.strategy == ON_DELETE:

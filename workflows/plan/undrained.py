@@ -38,8 +38,7 @@ _ANY_LABELS = ""
 class ControlPlaneWorkloads:
     """What runs on the control-plane Nodes of one cluster."""
 
-    workload_names: tuple[str, ...] = ()
-    """Each as `Kind NAMESPACE/NAME`. Those with a volume claim come first."""
+    workload_names: tuple[str, ...] = ()  # each as `Kind NAMESPACE/NAME`; those with a volume claim come first
     is_schedulable: bool = False  # whether one of the Nodes has no taint that keeps applications away
     read_error: str = ""  # why the Nodes or their pods could not be read
 
@@ -148,7 +147,8 @@ def _owner_kind_and_name(pod: Object) -> tuple[str, str]:
     if owner is None:
         return "Pod", get_str(pod, "metadata", "name")
 
-    kind, name = get_str(owner, "kind"), get_str(owner, "name")
+    kind = get_str(owner, "kind")
+    name = get_str(owner, "name")
     template_hash = get_label(pod, "pod-template-hash")
     if kind == "ReplicaSet" and template_hash:
         return "Deployment", name.removesuffix(f"-{template_hash}")

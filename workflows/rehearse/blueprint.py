@@ -14,7 +14,7 @@ import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
 
@@ -56,7 +56,7 @@ def _validate_int_or_percent(value: object) -> int | str:
     raise ValueError(f"seen {value!r}, expected a number of machines or a percentage")
 
 
-def _validate_duration(value: Any) -> timedelta:
+def _validate_duration(value: object) -> timedelta:
     return value if isinstance(value, timedelta) else parse_duration(str(value))
 
 
@@ -112,7 +112,7 @@ class Blueprint(ConfigSection):
         # A key is `control-plane` or `workers/NAME`.
         exempt_keys = values.get("exempt", "").split(",")
         exempt_worker_names = [unique_pool_name(_pool_name_from_key(key), self.control_plane) for key in exempt_keys]
-        update: dict[str, Any] = {
+        update: dict[str, object] = {
             "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_worker_names) for pool in self.workers),
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
@@ -139,15 +139,14 @@ class Blueprint(ConfigSection):
         checks = decode_checks(values.get("checks", ""))
         stable_for = {check.key: timedelta(seconds=check.stable_seconds) for check in checks}
         # An empty value becomes None, which a snapshot file omits.
-        update = {
+        update: dict[str, object] = {
             "enforce": True,
             "workers": tuple(sorted(self.workers, key=rollout_position)),
-            "canary": values.get("canary") or None,
             "checks": tuple(stable_for) or None,
             "stable_for": stable_for or None,
-            "hooks": values.get("hooks") or None,
-            "windows": values.get("windows") or None,
         }
+        for name in ("canary", "hooks", "windows"):
+            update[name] = values.get(name) or None
         return self.model_copy(update=update)
 
     @property
@@ -236,7 +235,9 @@ def unique_pool_name(name: str, control_plane: Pool) -> str:
 
 def version_or_default(version: str) -> str:
     """Return `version` if it has the form vX.Y.Z, which a simulated patch upgrade needs, or else the default."""
-    return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL_TEMPLATE.version
+    if re.fullmatch(r"v\d+\.\d+\.\d+", version):
+        return version
+    return INITIAL_TEMPLATE.version
 
 
 # From the config file
@@ -293,8 +294,9 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
 
 
 def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str, str]:
-    """Return this cluster's default run parameters from the config file."""
-    defaults = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
+    defaults = {}
+    if site.remediation.enabled:
+        defaults["maxRemediations"] = DEFAULT_REMEDIATIONS
     return defaults | site.parameters_of(namespace, cluster)
 
 

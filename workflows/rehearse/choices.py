@@ -36,14 +36,13 @@ def print_scenarios(output: OutputFormat) -> None:
     from guards.simulator.rehearsals.catalogue import FAULTS
     from guards.simulator.rehearsals.scenarios import SCENARIOS
 
-    scenarios = [
-        _Choice(name, scenario.summary, int(scenario.expected_exit_code)) for name, scenario in SCENARIOS.items()
-    ]
-    faults = [
-        _Choice(name, fault.label, int(fault.expected_exit_code))
-        for name, fault in FAULTS.items()
-        if name not in SCENARIOS
-    ]
+    scenarios = []
+    for name, scenario in SCENARIOS.items():
+        scenarios.append(_Choice(name, scenario.summary, int(scenario.expected_exit_code)))
+    faults = []
+    for name, fault in FAULTS.items():
+        if name not in SCENARIOS:
+            faults.append(_Choice(name, fault.label, int(fault.expected_exit_code)))
 
     scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"
     fault_section = f"{REMEDIATION_HEADING}:\n{_format_choices(faults)}"

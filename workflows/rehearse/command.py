@@ -62,15 +62,17 @@ class CommandWithFaultList(TyperCommand):
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
         from guards.simulator.rehearsals.catalogue import FAULTS
 
-        ordinary = [fault for fault in FAULTS.values() if not fault.allows_remediation]
-        remediated = [fault for fault in FAULTS.values() if fault.allows_remediation]
-        sections = {
-            "faults: --fault NAME or NAME@POOL (also @workers, @control-plane)": ordinary,
-            REMEDIATION_HEADING: remediated,
-        }
-        for heading, faults in sections.items():
-            with formatter.section(heading):
-                formatter.write_dl([(fault.name, fault.label) for fault in faults])
+        ordinary = []
+        remediated = []
+        for fault in FAULTS.values():
+            if fault.allows_remediation:
+                remediated.append((fault.name, fault.label))
+            else:
+                ordinary.append((fault.name, fault.label))
+        with formatter.section("faults: --fault NAME or NAME@POOL (also @workers, @control-plane)"):
+            formatter.write_dl(ordinary)
+        with formatter.section(REMEDIATION_HEADING):
+            formatter.write_dl(remediated)
         super().format_epilog(ctx, formatter)
 
 

@@ -75,8 +75,11 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     yield "Most machines down at once"
     for label, scope in PEAK_SCOPES.items():
         total = sum(slot.is_in_scope(scope) for slot in watch.frames[0].slots)
-        peaks = [peak_unavailable(side.frames, scope) for side in sides]
-        yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
+        cells = []
+        for side in sides:
+            down, _ = peak_unavailable(side.frames, scope)
+            cells.append(f"{down} of {total}")
+        yield _format_row(label, cells)
     if enforce.rehearsal.copies:
         copy_counts = [str(watch.rehearsal.copies), f"{enforce.rehearsal.copies}, with a health check"]
         yield _format_row("Fewest copies of the data", copy_counts)
@@ -115,4 +118,6 @@ def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: floa
 
 def _format_result(run: Rehearsal) -> str:
     duration = format_seconds(run.simulated_seconds)
-    return f"✖ failed after {duration} (exit {run.exit})" if run.exit else f"✔ succeeded after {duration}"
+    if run.exit:
+        return f"✖ failed after {duration} (exit {run.exit})"
+    return f"✔ succeeded after {duration}"

@@ -225,9 +225,10 @@ def _merge_parameter_values(
 
 
 def _cluster_parameters(blueprint: Blueprint) -> dict[str, str]:
-    """Return the blueprint's settings as run parameters."""
-    values = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
-    values |= {
+    values = {
+        "clusterName": blueprint.cluster,
+        "clusterNamespace": blueprint.namespace,
+        **blueprint.parameters,
         "enforce": "true" if blueprint.enforce else "false",
         "workerOrder": ",".join(pool.name for pool in blueprint.workers),
     }

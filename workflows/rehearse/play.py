@@ -27,8 +27,6 @@ _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
 
 @dataclass(frozen=True, slots=True)
 class PreparedRun:
-    """A prepared rehearsal: the simulation and the parameters of the run."""
-
     name: str
     summary: str
     cli_arguments: str  # those of `rehearse` that reproduce this run, without the seed
@@ -47,7 +45,9 @@ def perform(prepared: PreparedRun) -> Rehearsal:
     workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
     result = workflow.run()
 
-    volume = simulation.volume
+    copies = None
+    if simulation.volume:
+        copies = Copies(fewest=simulation.volume.lowest_copy_count, wanted=simulation.volume.desired_copy_count)
     return Rehearsal(
         scenario=prepared.name,
         summary=prepared.summary,
@@ -64,7 +64,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         requests=simulation.request_count,
         worst={scope: Worst(**peak) for scope, peak in peaks.items()},
         lines=workflow.log_lines,
-        copies=Copies(fewest=volume.lowest_copy_count, wanted=volume.desired_copy_count) if volume else None,
+        copies=copies,
         frames=recorder.frames(),
     )
 

@@ -58,7 +58,10 @@ class Copies(_Model):
     wanted: int
 
     def __str__(self) -> str:
-        return f"{self.fewest} of {self.wanted}" + ("" if self.fewest else ": the data is lost")
+        text = f"{self.fewest} of {self.wanted}"
+        if not self.fewest:
+            text += ": the data is lost"
+        return text
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +122,9 @@ class Rehearsal(_Model):
     @property
     def arguments_with_seed(self) -> str:
         """The `rehearse` arguments that reproduce this run, including the seed."""
-        return self.arguments + (f" --seed {self.seed}" if self.seed else "")
+        if not self.seed:
+            return self.arguments
+        return f"{self.arguments} --seed {self.seed}"
 
 
 class FrameRecorder:

@@ -61,8 +61,10 @@ def print_rehearsal(
 
 def format_timeline(rehearsal: Rehearsal) -> str:
     """The timeline as plain text, one line per change: elapsed time, step, text."""
-    copies_line = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
-    return format_log(rehearsal.lines) + copies_line + _format_footer(rehearsal)
+    text = format_log(rehearsal.lines)
+    if rehearsal.copies:
+        text += f"fewest copies of the data: {rehearsal.copies}\n"
+    return text + _format_footer(rehearsal)
 
 
 def format_log(lines: list[Line]) -> str:
@@ -77,12 +79,12 @@ def _elapsed_time(line: Line) -> str:
 
 def _format_footer(rehearsal: Rehearsal) -> str:
     """Return the lines below the log: the exit code, the peaks, and the command that repeats the rehearsal."""
-    peaks = "; ".join(
-        f"{scope}: deleting {counts.deleting}, notReady {counts.not_ready}, out of service {counts.down}"
-        for scope, counts in rehearsal.worst.items()
-    )
+    peaks = []
+    for scope, counts in rehearsal.worst.items():
+        peaks.append(f"{scope}: deleting {counts.deleting}, notReady {counts.not_ready}, out of service {counts.down}")
+    minutes = rehearsal.simulated_seconds // 60
     return (
-        f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {peaks}\n"
+        f"exit {rehearsal.exit} after {minutes} simulated minutes; at most: {'; '.join(peaks)}\n"
         f"again: {program.invoked_name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
     )
 
@@ -217,8 +219,8 @@ def _build_row(slot: ServerSlot, now: float, *, shorten_successor: bool) -> Summ
         status_symbol="✔" if is_ready else "●",
         machine_name=slot.original_machine_name,
         successor_name=successor,
-        down_at=format_hours_minutes(slot.first_down_at),
-        ready_at=format_hours_minutes(slot.last_transition_at) if is_ready else slot.state,
+        down_at=_format_hours_minutes(slot.first_down_at),
+        ready_at=_format_hours_minutes(slot.last_transition_at) if is_ready else slot.state,
         downtime=format_seconds(slot.downtime_seconds(now)),
         style="green" if is_ready else "yellow",
     )
@@ -239,9 +241,9 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
             yield f"    {command}", "cyan"
 
     yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
-    if copies := rehearsal.copies:
-        copies_style = "bold" if copies.fewest else "bold red"
-        yield f"  Fewest copies of the data: {copies}", copies_style
+    if rehearsal.copies:
+        copies_style = "bold" if rehearsal.copies.fewest else "bold red"
+        yield f"  Fewest copies of the data: {rehearsal.copies}", copies_style
 
     command = f"{program.invoked_name()} rehearse {rehearsal.arguments_with_seed}"
     most_down, _ = peak_unavailable(rehearsal.frames)
@@ -252,12 +254,11 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
-    """Yield the first log line about each rule that the simulated run reported."""
     rules_seen = set(ROUTINE_RULES if rehearsal.enforce else ())
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
-            yield f"  {format_hours_minutes(line.elapsed)}  {line.text.strip()}"
+            yield f"  {_format_hours_minutes(line.elapsed)}  {line.text.strip()}"
 
 
 def _describe_peaks(rehearsal: Rehearsal) -> str:
@@ -285,7 +286,7 @@ def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled
         yield part, style
 
 
-def format_hours_minutes(seconds: float) -> str:
+def _format_hours_minutes(seconds: float) -> str:
     hours, minutes = divmod(int(seconds) // 60, 60)
     return f"{hours}:{minutes:02}"
 

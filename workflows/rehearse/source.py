@@ -15,13 +15,14 @@ from guards.core.rollout.tracking.replacements import measure_pace
 from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
+from guards.kube.api.client import Client
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
 from guards.kube.capi.teardown import read_drain_timeout
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.fields import get_str
-from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import did_you_mean
@@ -124,7 +125,7 @@ class ClusterSource:
                 values = _read_applied_parameters(client, target.namespace, target.parameters)
                 if values is None:
                     values = self._parameters_from_config(target)
-                return _read_blueprint(client, clock=client, target=target.parameters, run_parameters=values)
+                return _read_blueprint(client, target.parameters, values)
             except BadInput as error:
                 raise CommandError(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error
 
@@ -142,7 +143,9 @@ class ClusterSource:
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
             return load_site(self.options.site)
-        return load_site(DEFAULT_SITE_FILE) if DEFAULT_SITE_FILE.exists() else None
+        if DEFAULT_SITE_FILE.exists():
+            return load_site(DEFAULT_SITE_FILE)
+        return None
 
     def _from_config(self) -> Blueprint:
         """Return the cluster as the config file describes it, and print the pool sizes that had to be assumed."""
@@ -218,20 +221,19 @@ def _save_snapshot(blueprint: Blueprint, path: Path) -> None:
 # The live cluster
 
 
-def _read_blueprint(
-    cluster: ManagementCluster, clock: Clock, target: Parameters, run_parameters: dict[str, str]
-) -> Blueprint:
+def _read_blueprint(client: Client, target: Parameters, run_parameters: dict[str, str]) -> Blueprint:
     """Read the pools and the measured timings of the Cluster that `target` selects. Raises CommandError, KubeError."""
     whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
-    snapshot = Observer(cluster, clock, whole_cluster).poll()
+    snapshot = Observer(client, client, whole_cluster).poll()  # the client is also the clock
     selector = f"{CLUSTER_LABEL}={target.cluster_name}"
-    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))
+    drain_timeouts = dict(client.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))
 
-    control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
+    control_planes = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     if not control_planes:
         reason = snapshot.control_plane_kind_error or "no control plane"
         raise CommandError(Exit.REFUSED, f"Cluster {target.cluster_name}: {reason}. Next: kubectl get {CLUSTERS} -A")
-    (control_plane,) = control_planes
+    (live_control_plane,) = control_planes
+    control_plane = _convert_pool(snapshot, live_control_plane)
 
     workers = []
     for live_pool in snapshot.pools_in_scope(Scope.WORKERS):
@@ -240,7 +242,6 @@ def _read_blueprint(
             unique_name = unique_pool_name(pool.name, control_plane)
             workers.append(pool.model_copy(update={"name": unique_name}))
 
-    (live_control_plane,) = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     blueprint = Blueprint(
         cluster=target.cluster_name,
         namespace=target.cluster_namespace,

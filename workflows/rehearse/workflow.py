@@ -93,7 +93,9 @@ class SimulatedWorkflow(SimulatedRounds):
         except RunHeld as held:
             self.is_held = self.stopped = True
             return Result.failed(Exit.CLI_TIMEOUT, *held.args, label="held")
-        return self._run_after_rollout_hooks(result) if self.parameters.hooks else result
+        if self.parameters.hooks:
+            return self._run_after_rollout_hooks(result)
+        return result
 
     def run_exit_handler(self) -> None:
         """Run the exit handler, which releases the Lease."""
@@ -210,13 +212,17 @@ class SimulatedWorkflow(SimulatedRounds):
         approved_at = self._end_second_of_wait(self._surroundings.approval_delay)
         approval = self._request_approval(group, wait, approved_at)
         self._skip_while_healthy(wait, approved_at)
-        result = self._run_wait_step_until(group, approved_at) if self._has_machine_down() else None
+        result = None
+        if self._has_machine_down():
+            result = self._run_wait_step_until(group, approved_at)
         self._end_node(approval, ok=True)  # a node that the `wait` step has released does not count as approved
         return result
 
     def _end_second_of_wait(self, duration: timedelta | None) -> float:
         """Return the simulated second at which a wait ends, or infinity if it has no duration."""
-        return math.inf if duration is None else self.cluster.engine.elapsed_seconds + duration.total_seconds()
+        if duration is None:
+            return math.inf
+        return self.cluster.engine.elapsed_seconds + duration.total_seconds()
 
     def _skip_while_healthy(self, wait: Wait, ends_at: float) -> None:
         """Advance the clock until the wait ends or a machine goes down. Raise RunHeld if neither will happen."""

@@ -150,15 +150,18 @@ def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason],
 
     parts: list[Delay] = []
     for start, end in pairwise([since, *boundaries, until]):
-        running_hook = next((hook for hook in hooks if hook.since <= start < hook.until), None)
+        running_hook = _hook_at(start, hooks)
         if running_hook:
             part = Delay(since=start, until=end, rule=running_hook.rule, what=running_hook.what)
         else:
             finding = _finding_at(start, reasons)
             part = Delay(since=start, until=end, rule=str(finding.rule), what=_first_clause(finding))
 
-        is_new_hook = running_hook is not None and running_hook.since == start
-        if parts and (joined := _join_if_same_cause(parts[-1], part, is_new_hook=is_new_hook)):
+        joined = None
+        if parts:
+            is_new_hook = running_hook is not None and running_hook.since == start
+            joined = _join_if_same_cause(parts[-1], part, is_new_hook=is_new_hook)
+        if joined:
             parts[-1] = joined
         else:
             parts.append(part)
@@ -175,6 +178,13 @@ def _join_if_same_cause(first: Delay, second: Delay, *, is_new_hook: bool) -> De
         return Delay(since=first.since, until=second.until, rule=second.rule, what=second.what)
     if first.rule == second.rule and not is_new_hook:
         return Delay(since=first.since, until=second.until, rule=second.rule, what=first.what)
+    return None
+
+
+def _hook_at(instant: datetime, hooks: Sequence[Delay]) -> Delay | None:
+    for hook in hooks:
+        if hook.since <= instant < hook.until:
+            return hook
     return None
 
 

@@ -40,12 +40,19 @@ def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
     if slots:
         yield _table(slots)
 
-    events = summary.select_events(report) if everything else summary.select_notices(report)
-    bullets = [f"Waited {format_rough_duration(wait.duration)} {wait.summary}" for wait in summary.group_delays(report)]
-    bullets += [f"{summary.format_time(event.at)} {event.what}" for event in events]
-    bullets += [f"Missing data: {gap}" for gap in report.missing]
+    bullets = [f"- {_escape(text)}" for text in _bullet_texts(report, everything=everything)]
     if bullets:
-        yield [f"- {_escape(bullet)}" for bullet in bullets]
+        yield bullets
+
+
+def _bullet_texts(report: Report, *, everything: bool) -> Iterator[str]:
+    for wait in summary.group_delays(report):
+        yield f"Waited {format_rough_duration(wait.duration)} {wait.summary}"
+    events = summary.select_events(report) if everything else summary.select_notices(report)
+    for event in events:
+        yield f"{summary.format_time(event.at)} {event.what}"
+    for gap in report.missing:
+        yield f"Missing data: {gap}"
 
 
 def _table(slots: Sequence[Slot]) -> list[str]:

@@ -81,7 +81,6 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
 
 
 def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
-    """Yield the label and the value of each figure in the header."""
     yield "Started (UTC)", f"{report.began_at:%Y-%m-%d %H:%M}"
     yield "Took", format_rough_duration(report.ended_at - report.began_at)
     yield "Machines replaced", "unknown" if report.replaced is None else str(report.replaced)
@@ -140,7 +139,12 @@ def _events_section(events: Sequence[Mark], *, expanded: bool) -> Iterator[str]:
 
 
 def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:
-    rows = (f"{line.at:%H:%M:%S}  {line.text}" if line.at else line.text for line in lines)
+    rows = []
+    for line in lines:
+        if line.at:
+            rows.append(f"{line.at:%H:%M:%S}  {line.text}")
+        else:
+            rows.append(line.text)
     yield f"<details><summary>Step messages</summary>{_render_preformatted(rows)}</details>"
 
 
@@ -238,7 +242,9 @@ def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelt
     """Return one row of the timeline: its label, its bars over the grid lines, and its total duration."""
     grid = "".join(f'<hr style="left:{percent}%">' for percent, _ in axis.ticks())
     track = f'<div class="track">{grid}{"".join(bars)}</div>'
-    label = f"{escape(name)} <b>✖ {problem}</b>" if problem else escape(name)
+    label = escape(name)
+    if problem:
+        label += f" <b>✖ {problem}</b>"
     return f'<div class="lane"><span>{label}</span>{track}<span>{format_rough_duration(duration)}</span></div>'
 
 

@@ -45,9 +45,12 @@ def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[M
         replicas.apply(event)
     replicas.mark_unseen()
 
-    sorted_replicas = sorted(replicas.histories, key=lambda replica: replica.scope)
-    slots = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
-    return tuple(slot for slot in slots if slot.unavailable_spans)
+    slots = []
+    for replica in sorted(replicas.histories, key=lambda replica: replica.scope):
+        slot = Slot(scope=replica.scope, spans=_to_spans(replica, ended_at))
+        if slot.unavailable_spans:
+            slots.append(slot)
+    return tuple(slots)
 
 
 class _Change(NamedTuple):
@@ -236,15 +239,14 @@ def _lost_ready_events(
     """Yield an event for each new Machine that became Ready after the run's event log had overflowed."""
     overflows = [event.at for event in events if _is_overflow(event)]
     overflowed_at = min(overflows, default=ended_at)
-    changes = [event for event in events if isinstance(event, MachineChanged)]
-    seen_ready = {event.machine for event in changes if event.state is MachineState.READY}
-    seen_starting = {event.machine for event in changes if event.state is MachineState.STARTING}
+    logged = {(event.machine, event.state) for event in events if isinstance(event, MachineChanged)}
 
     for machine in current_machines:
         ready_at = machine.ready_since
-        if machine.ready_status is not Ready.TRUE or ready_at is None or machine.name in seen_ready:
+        if machine.ready_status is not Ready.TRUE or ready_at is None or (machine.name, MachineState.READY) in logged:
             continue
-        is_new = machine.name in seen_starting or machine.created_at >= overflowed_at
+        # The overflow may have dropped the machine's start too.
+        is_new = (machine.name, MachineState.STARTING) in logged or machine.created_at >= overflowed_at
         if is_new and overflowed_at < ready_at <= ended_at:
             yield MachineChanged(
                 at=ready_at,
@@ -261,7 +263,9 @@ def _to_spans(replica: _Replica, ended_at: datetime) -> tuple[Span, ...]:
     """Turn each change into a span that lasts until the next change, or until the end of the run."""
     ends = [change.at for change in replica.changes[1:]]
     ends.append(max(ended_at, replica.changes[-1].at))
-    return tuple(
-        Span(state=change.state, machine=change.machine, waits_for=change.waits_for, since=change.at, until=end)
-        for change, end in zip(replica.changes, ends, strict=True)
-    )
+    spans = []
+    for change, end in zip(replica.changes, ends, strict=True):
+        spans.append(
+            Span(state=change.state, machine=change.machine, waits_for=change.waits_for, since=change.at, until=end)
+        )
+    return tuple(spans)

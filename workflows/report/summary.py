@@ -92,8 +92,7 @@ def format_verdict(report: Report) -> str:
     """Return the run's final status message without its advice."""
     if not report.causes:
         return printable(report.run.reason, MAX_MESSAGE_CHARS)
-    messages = [sentences.format_with_rule(cause) for cause in report.causes]
-    causes = "; ".join(printable(message, MAX_MESSAGE_CHARS) for message in messages)
+    causes = "; ".join(printable(sentences.format_with_rule(cause), MAX_MESSAGE_CHARS) for cause in report.causes)
     return f"{report.label}: {causes}" if report.label else causes
 
 
@@ -219,7 +218,9 @@ def table_cells(slot: Slot) -> tuple[str, ...]:
     new_name = slot.latest_machine if slot.latest_machine != slot.original_machine else ""
     down_at = format_time(slot.unavailable_spans[0].since)
     last_span = slot.spans[-1]
-    ready_at = format_time(last_span.since) if slot.is_ready else f"{last_span.state} at the end"
+    ready_at = f"{last_span.state} at the end"
+    if slot.is_ready:
+        ready_at = format_time(last_span.since)
     down_for = format_rough_duration(slot.downtime)
     return old_name, new_name, down_at, ready_at, down_for, _describe_longest_wait(slot)
 

@@ -14,7 +14,7 @@ from guards.shared.messages.text import printable
 from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Mark, Report, Slot
-from workflows.terminal.layout import format_table_rows, wrap_text
+from workflows.terminal.layout import format_table, wrap_text
 
 MAX_WIDTH = 100
 BASE_LINE_BUDGET = 24  # besides one line for each machine
@@ -34,11 +34,12 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     essentials = _essential_lines(report, slots, width, max_lines, everything=everything)
     yield from essentials
 
-    wait_entries = [
-        _wrap(f"Waited {format_rough_duration(wait.duration)} {wait.summary}", width)
-        for wait in summary.group_delays(report)
-    ]
-    missing_data_lines = _flatten(_wrap(f"Missing data: {description}", width) for description in report.missing)
+    wait_entries = []
+    for wait in summary.group_delays(report):
+        wait_entries.append(_wrap(f"Waited {format_rough_duration(wait.duration)} {wait.summary}", width))
+    missing_data_lines = []
+    for description in report.missing:
+        missing_data_lines += _wrap(f"Missing data: {description}", width)
     if everything:
         event_lines = _flatten(_event_lines(event, width) for event in summary.select_events(report))
         yield from _paragraph(_flatten(wait_entries))
@@ -99,7 +100,7 @@ def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[s
 def _table_lines(rows: list[tuple[str, ...]], width: int) -> list[str]:
     if not rows:
         return []
-    return _paragraph(_flatten(format_table_rows([summary.TABLE_HEADINGS, *rows], width)))
+    return _paragraph(format_table([summary.TABLE_HEADINGS, *rows], width))
 
 
 def _narrow_cells(slot: Slot) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from workflows.site.sections.hooks import Hook, Hooks
 from workflows.site.sections.pools import ControlPlane, Pool
 
 
-def as_hook(code: Any) -> Hook:
+def as_hook(code: object) -> Hook:
     """Wrap a function or a Hera template in a Hook that takes its name. A Hook is returned unchanged."""
     if isinstance(code, Hook):
         return code

@@ -59,7 +59,6 @@ def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:
 
 
 def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
-    """Return the parameters that only a cluster in enforce mode has."""
     parameters = {}
     has_storage = bool(cluster_storage_entries(site, cluster))
     if probes := site.preconditions_of(cluster).probes_with(storage=has_storage):

@@ -34,7 +34,8 @@ def merge_phase_hooks(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     """
     hooks: dict[str, Hook] = {}
     for _, level in _all_hook_sections(site):
-        hooks.update({hook.name: hook for hook in level.of(phase)})
+        for hook in level.of(phase):
+            hooks[hook.name] = hook
     if not hooks:
         return ()
     return _sort_topologically(hooks, _consecutive_pairs(site, phase), phase)
@@ -105,7 +106,9 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
     for pool_entry in iter_pool_entries(cluster):
         by_pool[pool_entry.key] = _pool_hooks(site, cluster, pool_entry.pool)
     pools_with_hooks = {key: phases for key, phases in by_pool.items() if phases}
-    return json.dumps(pools_with_hooks, separators=(",", ":")) if pools_with_hooks else ""
+    if not pools_with_hooks:
+        return ""
+    return json.dumps(pools_with_hooks, separators=(",", ":"))
 
 
 def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
@@ -113,7 +116,8 @@ def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
     by_phase = {}
     for phase in Phase:
         before_storage, after_storage = _split_at_storage(phase, site.hooks, cluster.hooks)
-        if names := before_storage + storage_step_names(site, cluster, phase) + after_storage:
+        names = before_storage + storage_step_names(site, cluster, phase) + after_storage
+        if names:
             by_phase[phase] = names
     return by_phase
 

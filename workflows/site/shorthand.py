@@ -15,8 +15,7 @@ from workflows.yamls.input_files import ReadFile, read_text
 from workflows.yamls.located import YamlNode
 from workflows.yamls.mistakes import Mistake
 
-_EVERY_ITEM = "*"
-"""In a path, stands for every item of a list."""
+_EVERY_ITEM = "*"  # in a path, stands for every item of a list
 POOL_PATHS = (("controlPlane",), ("workers", _EVERY_ITEM))
 PATCHES_KEY = "strategicPatches"
 

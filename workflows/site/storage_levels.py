@@ -25,8 +25,10 @@ def cluster_storage_entries(site: SiteKeys, cluster: Cluster) -> tuple[StorageEn
     """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
     if not site.enforces(cluster):
         return ()
-    entries = [storage.spec() for storage in (*site.storage, *cluster.storage)]
-    by_name = {entry.name: entry for entry in entries}
+    by_name = {}
+    for storage in (*site.storage, *cluster.storage):
+        entry = storage.spec()
+        by_name[entry.name] = entry
     return tuple(by_name.values())
 
 
@@ -49,7 +51,6 @@ def storage_entry_checks(entry: StorageEntry) -> tuple[Check, ...]:
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
-    """Return the health checks of all of a cluster's storage systems."""
     waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
     checks: list[Check] = []
     for entry in cluster_storage_entries(site, cluster):
@@ -70,7 +71,6 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
-    """Return the waivers of preconditions that a cluster's storage systems need."""
     waivers: list[str] = []
     for entry in cluster_storage_entries(site, cluster):
         waivers += load_storage_profile(entry).pdb_waivers
@@ -78,10 +78,11 @@ def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
 
 
 def storage_step_names(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
-    """Return the names of a cluster's storage steps in one phase."""
-    return [
-        entry.name for entry in cluster_storage_entries(site, cluster) if phase in load_storage_profile(entry).steps
-    ]
+    names = []
+    for entry in cluster_storage_entries(site, cluster):
+        if phase in load_storage_profile(entry).steps:
+            names.append(entry.name)
+    return names
 
 
 class StorageHook(Hook):

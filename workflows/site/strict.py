@@ -14,8 +14,7 @@ from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.model import Site
 from workflows.site.sections.clusters import Cluster
 
-_EVERY_POOL = ""
-"""The pool key of a soak time, a check or a hook that applies to the whole cluster."""
+_EVERY_POOL = ""  # the pool key of a soak time, a check or a hook that applies to the whole cluster
 
 
 def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
@@ -26,7 +25,10 @@ def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
     safeguards = _Safeguards(site, cluster)
     exempt = cluster.exempt.machine_deployments
     listed = [pool.name for pool in cluster.workers]
-    held = [name for name in listed if name not in exempt and safeguards.cover(pool_key(Scope.WORKERS, name))]
+    held = []
+    for name in listed:
+        if name not in exempt and safeguards.cover(pool_key(Scope.WORKERS, name)):
+            held.append(name)
     if not safeguards.cover(_EVERY_POOL):
         return ScaleDownGatedPools(tuple(held))
 

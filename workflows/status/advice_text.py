@@ -36,7 +36,6 @@ def explain_situation(situation: Situation) -> Explanation:
 
 
 def render_advice(advice: Advice) -> Explanation:
-    """Lay the advice out as text, with one section for each level of risk."""
     lines = [advice.headline, *format_hook_log(advice.hook_log)]
     revert_remedies = list(takewhile(lambda remedy: remedy.finishes_a_revert, advice.remedies))
     other_remedies = advice.remedies[len(revert_remedies) :]
@@ -71,12 +70,13 @@ def revert_lines(remedies: Iterable[Remedy]) -> list[str]:
 def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
     """Yield a bullet for each remedy, with its further steps and its commands indented below."""
     for position, remedy in enumerate(remedies):
-        prefix = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
         for step, (text, commands) in enumerate(sentences.group_instructions(remedy)):
-            if step == 0:
-                yield from _instruction_lines("  - ", prefix + text, commands)
-            else:
+            if step > 0:
                 yield from _instruction_lines("    ", text, commands)
+            elif position > 0 and remedy.purpose is Purpose.RERUN:
+                yield from _instruction_lines("  - ", f"then {text}", commands)
+            else:
+                yield from _instruction_lines("  - ", text, commands)
 
 
 def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:

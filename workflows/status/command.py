@@ -110,7 +110,8 @@ def _print_fleet_status(which: ClusterOptions, output: OutputFormat) -> None:
     table = "\n".join(format_fleet_table(rows, terminal_width()))
     print_output(document, output, table=table, name=names)
 
-    if unreadable := [row for row in rows if row.exit]:
+    unreadable = [row for row in rows if row.exit]
+    if unreadable:
         status_command = f"capi-rollout status --cluster {unreadable[0].namespace}/{unreadable[0].cluster}"
         cause = f"{len(unreadable)} of {len(rows)} clusters are unreadable"
         raise CommandError(Exit(unreadable[0].exit), f"{cause}. Next: {status_command}")

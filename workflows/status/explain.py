@@ -43,7 +43,6 @@ MAX_HEADLINE_LENGTH = 110
 MAX_DETAIL_LENGTH = 200  # `status` shows whole messages
 MAX_SENTENCE_LENGTH = 1000  # before a sentence is shortened or broken into lines
 _RULE_TAG_WIDTH = 25  # kept free in a line of details for a rule's ID, such as ` [budget]`
-_UNREACHABLE_RULE = "G4"  # Cluster API cannot reach the workload cluster
 _MAX_MACHINES_TO_INSPECT = 3
 
 
@@ -85,7 +84,9 @@ def build_advice(
     else:
         draft = _usual_draft(situation, notices, storage)
 
-    actions_to_avoid = [action for problem in draft.problems for action in problem.avoid]
+    actions_to_avoid: list[str] = []
+    for problem in draft.problems:
+        actions_to_avoid += problem.avoid
     return Advice(
         headline=as_sentence(draft.headline),
         remedies=_deduplicate_remedies(draft.remedies),
@@ -102,7 +103,8 @@ def _draft_for_quorum_error(
     problems = _errors_and_warnings(notices)
     quorum_errors = [problem for problem in problems if _is_quorum_error(problem)]
     brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
-    relevant_notices = [notice for notice in notices if not _is_unreachable_info(notice)]
+    # G4 says that Cluster API cannot reach the workload cluster.
+    relevant_notices = [notice for notice in notices if notice.level is not Level.INFO or notice.rule != "G4"]
     return _Draft(
         headline=_headline(problems[0]),
         remedies=[*quorum_errors[0].remedies, *brakes],
@@ -132,7 +134,9 @@ def _lead_with_missing_copies(usual: _Draft, missing_copies: Sequence[Insight]) 
 
 
 def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[str]:
-    notice_lines = [line for notice in notices for line in _details_of(notice)]
+    notice_lines = []
+    for notice in notices:
+        notice_lines += _details_of(notice)
     # The notice about a stop also lists the open replacements, which may have notices of their own.
     for record in known_open_replacements(situation):
         if any(line.startswith(describe_replacement(record)) for line in notice_lines):
@@ -142,10 +146,6 @@ def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[s
 
 def _is_quorum_error(notice: Insight) -> bool:
     return notice.rule == "quorum" and notice.level is Level.ERROR
-
-
-def _is_unreachable_info(notice: Insight) -> bool:
-    return notice.level is Level.INFO and notice.rule == _UNREACHABLE_RULE
 
 
 def _errors_and_warnings(notices: Iterable[Insight]) -> list[Insight]:

@@ -61,7 +61,6 @@ class ProgressLog:
     _printed_last_seen_at: dict[object, datetime] = field(default_factory=dict)  # for each wait that has been printed
 
     def new_entries(self, status: Status) -> list[LogEntry]:
-        """Return what is new in this status."""
         previous_phases = self._phase_by_machine
         self._phase_by_machine = {machine.name: machine.phase for machine in status.machines}
 
@@ -167,10 +166,10 @@ def _pool_progress(status: Status, pool_name: str) -> str:
 
 def _current_waits(status: Status) -> Iterator[tuple[object, _Wait]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
-    is_replacing = any(
-        machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE for machine in status.machines
-    )
+    is_replacing = False
     for machine in status.machines:
+        if machine.phase not in STEADY_PHASES and machine.delay is Delay.NONE:
+            is_replacing = True
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", _MAX_ENTRY_LENGTH)
             describe_command = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"

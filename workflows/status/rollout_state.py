@@ -40,8 +40,7 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     The first of these that exists is described: a run that is not working yet or any more, a machine in transition,
     a wait, a controller's back-off, or other unfinished work.
     """
-    run = situation.active_run
-    if run and (state := _why_not_supervising(run)):
+    if state := _why_not_supervising(situation.active_run):
         return state
     if busy_machines := machines_in_transition(situation.poll):
         featured = _pick_headline_machine(situation, busy_machines)
@@ -52,16 +51,21 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
 
+    # No machine is in transition, and nothing is awaited.
     if _unfinished_scopes(situation.poll):
-        return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
+        if situation.active_run:
+            return "The rollout is in progress"
+        return "The rollout is unfinished, and no run is active"
     if known_open_replacements(situation):
         return "No machine is outdated, but the rollout is not complete"
     if describe_on_delete_pools(situation.poll.snapshot):
         return "No run has anything to do: some machines must be deleted by hand"
 
     total = sum(pool.replicas for pool in situation.poll.pools)
-    exempt = ", not counting exempt pools" if exempt_deployment_names(situation.poll.parameters) else ""
-    return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
+    sentence = f"No rollout is in progress: all {total} machines are up to date and available"
+    if exempt_deployment_names(situation.poll.parameters):
+        sentence += ", not counting exempt pools"
+    return sentence
 
 
 def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) -> Machine:
@@ -73,8 +77,10 @@ def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) ->
     return machines[0]
 
 
-def _why_not_supervising(run: Run) -> str:
-    """Return why an active run is not working on the rollout, or "" if it is."""
+def _why_not_supervising(run: Run | None) -> str:
+    """Return why the active run is not working on the rollout, or "" if it is or there is none."""
+    if run is None:
+        return ""
     if run.shutdown_strategy:
         return f"Run {run.name} was stopped, and is ending"
     if run.queued_since:
@@ -89,8 +95,8 @@ def _why_not_supervising(run: Run) -> str:
 
 def current_waits(situation: Situation) -> Iterator[Wait]:
     """Yield the waits of the next removals, and then those that precede no removal."""
-    for turn in plan(situation.poll_with_run_scope):
-        yield from turn.waits
+    for pool_plan in plan(situation.poll_with_run_scope):
+        yield from pool_plan.waits
     for wait in situation.poll.run_state.waits:
         if not wait.delayed_machines_text:  # such as the soak time after the last machine
             yield wait
@@ -124,11 +130,10 @@ def machine_lines(situation: Situation) -> Iterator[str]:
 
 def _machine_group_lines(names: list[str], state: str, reason: str) -> Iterator[str]:
     """Yield a line with the machines, their state and the reason's first clause, then one per further clause."""
-    clauses = split_clauses(reason)[:_MAX_CLAUSES_PER_GROUP]
-    first_clause = clauses[0] if clauses else ""
+    first_clause, *later_clauses = split_clauses(reason)[:_MAX_CLAUSES_PER_GROUP] or [""]
     verb = "is" if len(names) == 1 else "are"
     yield f"{join_truncated(names)} {verb} {state}: {first_clause}".removesuffix(": ")
-    for clause in clauses[1:]:
+    for clause in later_clauses:
         yield f"{names[0]}: {clause}"
 
 
@@ -172,8 +177,8 @@ def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
 
     progress, limit = progress_and_timeout(poll, scope)
     fails_at = progress.at + limit
-    if outage_since := poll.run_state.outage_since:
-        fails_at = min(fails_at, outage_since + WORKLOAD_OUTAGE_LIMIT)
+    if poll.run_state.outage_since:
+        fails_at = min(fails_at, poll.run_state.outage_since + WORKLOAD_OUTAGE_LIMIT)
     yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.description})"
     yield f"Without more progress, the run fails at {_format_server_time(fails_at, poll)}"
 

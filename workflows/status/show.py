@@ -95,8 +95,7 @@ def _is_workflow_deleted(reader: SituationReader) -> bool:
 
 
 def print_status(status: Status, console: "Console", *, wide: bool = False) -> None:
-    lines = render_status(status, _output_width(console), wide=wide)
-    console.print(_rich_text(lines), soft_wrap=True)
+    show_lines(partial(render_status, status, wide=wide), console)
 
 
 def show_lines(render: Callable[[int], Iterable[StyledLine]], console: "Console") -> None:
@@ -128,7 +127,12 @@ def make_json_printer(console: "Console") -> Callable[[Status], None]:
 
 
 def _redraw(console: "Console", live: "Live", wide: bool, status: Status) -> None:
-    lines = _live_lines(_adapt_for_watch(status), wide, _output_width(console))
+    width = _output_width(console)
+    lines = []
+    for line, style in render_status(_adapt_for_watch(status), width, wide=wide):
+        # The live display cuts off lines that are wider than the terminal, which would make a command unusable.
+        text = wrap_command(line, width) if style == COMMAND_STYLE else line
+        lines.append((text, style))
     live.update(_rich_text(lines), refresh=True)
 
 
@@ -173,16 +177,6 @@ def _adapt_for_watch(status: Status) -> Status:
 
 def _with_timestamp(status: Status, line: str) -> str:
     return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
-
-
-def _live_lines(status: Status, wide: bool, width: int) -> Iterator[StyledLine]:
-    """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
-
-    The live display cuts off lines that are wider than the terminal, which would make a command unusable.
-    """
-    for line, style in render_status(status, width, wide=wide):
-        text = wrap_command(line, width) if style == COMMAND_STYLE else line
-        yield text, style
 
 
 def _can_redraw(console: "Console") -> bool:

@@ -130,8 +130,7 @@ def _stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
         shutdown_fields["activeDeadlineSeconds"] = 0
 
     def add_shutdown(workflow: Object) -> Object:
-        spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
-        return workflow | {"spec": spec | shutdown_fields}
+        return workflow | {"spec": _spec_without_suspend(workflow) | shutdown_fields}
 
     update_with_retry(cluster, WORKFLOW, namespace, run.name, add_shutdown)
 
@@ -155,7 +154,8 @@ def _advice_after_stop(situation: Situation) -> Iterator[str]:
     if not are_all_pools_gated(snapshot):
         if commands := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
-            yield from (f"  {command}" for command in commands)
+            for command in commands:
+                yield f"  {command}"
         return
     yield from _gate_advice(situation)
 
@@ -164,7 +164,8 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
     gate_close_line = f"  {cluster_command('gate close', snapshot)}"
-    has_held_removal = any(not turn.pool.is_exempt for turn in plan(situation.poll))
+    pending_pools = [pool_plan.pool for pool_plan in plan(situation.poll)]
+    has_held_removal = any(not pool.is_exempt for pool in pending_pools)
     replacements = finishable_replacements(situation)
     replacement_needs_run = any(needs_run_to_complete(situation.poll, replacement) for replacement in replacements)
     needs_run = has_held_removal or replacement_needs_run
@@ -176,9 +177,9 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
         yield "The rollout is held. To continue it later:"
         yield f"  {continue_command(situation)}"
 
-    for turn in plan(situation.poll):
-        if turn.pool.is_exempt:
-            yield f"{turn.pool} is exempt and keeps rolling out."
+    for pool in pending_pools:
+        if pool.is_exempt:
+            yield f"{pool} is exempt and keeps rolling out."
     if permits := outstanding_permits(snapshot):
         yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
         yield gate_close_line
@@ -210,8 +211,10 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     if not _can_stop_after_machine(situation, run):
         reason = "the last run has recorded no request, so its image may be too old, and take every machine"
         raise _refusal_error(situation, reason)
-    if run is None and (failures := unacknowledged_failures(situation)):
-        raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
+    if run is None:
+        failures = unacknowledged_failures(situation)
+        if failures:
+            raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
     lines = list(_record_stop(cluster, situation))
     automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
@@ -294,5 +297,8 @@ def _with_stop_annotation(workflow: Object) -> Object:
     metadata = dict(workflow["metadata"])
     annotations = get_dict(workflow, "metadata", "annotations")
     metadata["annotations"] = annotations | {STOP_AFTER_MACHINE: metadata["name"]}
-    spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
-    return workflow | {"metadata": metadata, "spec": spec}
+    return workflow | {"metadata": metadata, "spec": _spec_without_suspend(workflow)}
+
+
+def _spec_without_suspend(workflow: Object) -> Object:
+    return {key: value for key, value in workflow["spec"].items() if key != "suspend"}

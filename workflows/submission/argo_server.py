@@ -217,7 +217,7 @@ class _RequestCaptured(Exception):
 class _CapturingSession:
     """A stand-in for Hera's HTTP session that captures a request instead of sending it."""
 
-    def request(self, method: str, **options: Any) -> NoReturn:
+    def request(self, method: str, **options: object) -> NoReturn:
         raise _RequestCaptured({"method": method, **options})
 
 

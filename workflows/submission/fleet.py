@@ -27,8 +27,6 @@ class ClusterRunState(StrEnum):
 
 @dataclass
 class ClusterRun:
-    """The state and result of one cluster's run in `submit --all`."""
-
     target: Target
     state: ClusterRunState = ClusterRunState.NOT_STARTED
     run_name: str = ""  # of the Workflow; empty until it has been submitted

@@ -65,7 +65,7 @@ def print_message(text: str, *, bold: bool = False) -> None:
     _print_to_stderr(text, bold=bold)
 
 
-def print_output(document: Any, output: OutputFormat, *, table: str, name: str, verbatim: bool = False) -> None:
+def print_output(document: object, output: OutputFormat, *, table: str, name: str, verbatim: bool = False) -> None:
     """Print a result to stdout in the format that `output` selects.
 
     JSON and YAML are generated from `document`. For the table and name formats, the text in `table` or `name` is
@@ -87,7 +87,7 @@ def print_output(document: Any, output: OutputFormat, *, table: str, name: str, 
         typer.echo(text, color=_colour_override())
 
 
-def exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] = ()) -> None:
+def _exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] = ()) -> None:
     """Print a run's final status message and any `pause_commands` to stderr, then exit with `code`."""
     if code == 0:
         _print_to_stderr(f"done: {sentence}", fg=typer.colors.GREEN)
@@ -102,7 +102,7 @@ def exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] =
 def exit_with_run_result(result: "Result", lines: Sequence[str]) -> None:
     """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
     if not lines:
-        exit_with_status(result.exit, result.sentence, result.commands)
+        _exit_with_status(result.exit, result.sentence, result.commands)
     print_message(lines[0], bold=True)
     for line in lines[1:]:
         print_message(line)

@@ -70,8 +70,7 @@ def format_table_rows(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[l
 
 
 def _count_fitting_columns(widths_with_gap: list[int], width: int) -> int:
-    right_edges = [end - len(COLUMN_GAP) for end in accumulate(widths_with_gap)]
-    fitting_count = sum(edge <= width for edge in right_edges)
+    fitting_count = sum(end - len(COLUMN_GAP) <= width for end in accumulate(widths_with_gap))
     return max(1, fitting_count)  # the first column stays in its row, however wide
 
 

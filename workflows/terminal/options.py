@@ -78,7 +78,6 @@ _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
     "repairMachines": ("--machine", "--repair-machines"),
 }
-_REPEATABLE_PARAMETERS = ("repairMachines",)
 _DEFAULT_DESCRIPTIONS = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
@@ -168,7 +167,7 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     """Return the function parameter from which Typer derives the flag of a run parameter."""
     help_text = spec.help
     value_type: Any = str | None
-    if spec.name in _REPEATABLE_PARAMETERS:
+    if spec.name == "repairMachines":
         help_text += " The flag can be repeated."
         value_type = list[str] | None
     default = _DEFAULT_DESCRIPTIONS.get(spec.name, spec.default or "empty")
@@ -202,7 +201,6 @@ def _metavar(spec: ParameterSpec) -> str:
 
 
 def _as_parameter_text(value: str | bool | list[str]) -> str:
-    """Return a flag's value as the text of a run parameter."""
     if isinstance(value, list):
         return ",".join(value)
     return value if isinstance(value, str) else str(value).lower()

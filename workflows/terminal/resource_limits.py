@@ -62,7 +62,9 @@ def _bounded_memory() -> Iterator[None]:
 
     soft, hard = resource.getrlimit(resource.RLIMIT_DATA)
     used_bytes = int(STATM_PATH.read_text().split()[5]) * resource.getpagesize()
-    limit_bytes = used_bytes + MEMORY_LIMIT_MIB * 2**20 if soft == resource.RLIM_INFINITY else soft
+    limit_bytes = soft
+    if soft == resource.RLIM_INFINITY:
+        limit_bytes = used_bytes + MEMORY_LIMIT_MIB * 2**20
     resource.setrlimit(resource.RLIMIT_DATA, (limit_bytes, hard))
     try:
         yield

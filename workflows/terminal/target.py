@@ -122,7 +122,6 @@ def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], 
 
 
 def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
-    """Return the namespaces in which the config file has a cluster of this name."""
     if site is None:
         return []
     return [cluster.namespace for cluster in site.clusters if cluster.name == name]

@@ -29,8 +29,7 @@ examples:
   capi-rollout verify . -o github              pull request annotations
   capi-rollout verify . -o sarif > verify.sarif
 """
-DEFAULT_COMMIT = "HEAD"
-"""The default commit to compare the tree with."""
+DEFAULT_COMMIT = "HEAD"  # to compare the tree with
 
 
 @handle_command_errors
@@ -145,12 +144,9 @@ def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyO
             f"{quoted_folder}: all {report.excluded_file_count} YAML files are excluded (--exclude, {SETTINGS_FILE}), "
             "nothing was verified"
         )
-        next_command = (
-            f"capi-rollout verify {quoted_folder}"
-            if options.exclude_patterns
-            else f"cat {quoted_folder}/{SETTINGS_FILE}"
-        )
-        raise _usage_error(f"{text}. Next: {next_command}")
+        if options.exclude_patterns:
+            raise _usage_error(f"{text}. Next: capi-rollout verify {quoted_folder}")
+        raise _usage_error(f"{text}. Next: cat {quoted_folder}/{SETTINGS_FILE}")
 
     if not report.file_count:
         find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"

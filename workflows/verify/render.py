@@ -23,9 +23,9 @@ def render_report(report: VerifyReport, form: ReportFormat, comparison_error: st
     `comparison_error` says why the comparison with the `--since` commit failed. The CI formats show it as an error.
     """
     if form is ReportFormat.JSON:
-        return json.dumps(to_json_document(report), indent=2)
+        return json.dumps(_to_json_document(report), indent=2)
     if form is ReportFormat.SARIF:
-        return json.dumps(to_sarif(report, comparison_error), indent=2)
+        return json.dumps(_to_sarif(report, comparison_error), indent=2)
     if form is ReportFormat.TABLE:
         return "\n".join(map(_format_table_entry, report.findings))
 
@@ -38,7 +38,8 @@ def render_report(report: VerifyReport, form: ReportFormat, comparison_error: st
 def format_summary(report: VerifyReport) -> str:
     errors = format_count(report.count_findings(Severity.ERROR), "error")
     warnings = format_count(report.count_findings(Severity.WARNING), "warning")
-    parts = [f"{errors}, {warnings} in {_checked_counts(report)}"]
+    objects = format_count(report.checked_object_count, "object")
+    parts = [f"{errors}, {warnings} in {objects} of {format_count(report.file_count, 'file')}"]
     if report.undeployed_object_count:
         parts.append(f"{format_count(report.undeployed_object_count, 'object')} not applied")
     if report.excluded_file_count:
@@ -46,10 +47,6 @@ def format_summary(report: VerifyReport) -> str:
     if report.omitted_finding_count:
         parts.append(f"{format_count(report.omitted_finding_count, 'finding')} in other files")
     return ", ".join(parts)
-
-
-def _checked_counts(report: VerifyReport) -> str:
-    return f"{format_count(report.checked_object_count, 'object')} of {format_count(report.file_count, 'file')}"
 
 
 def _format_table_entry(finding: VerifyFinding) -> str:
@@ -83,7 +80,7 @@ def _to_valid_utf8(path: str) -> str:
     return os.fsencode(path).decode(errors="replace")
 
 
-def to_json_document(report: VerifyReport) -> dict[str, Any]:
+def _to_json_document(report: VerifyReport) -> dict[str, Any]:
     return {
         "findings": [
             {
@@ -107,7 +104,7 @@ def to_json_document(report: VerifyReport) -> dict[str, Any]:
     }
 
 
-def to_sarif(report: VerifyReport, comparison_error: str = "") -> dict[str, Any]:
+def _to_sarif(report: VerifyReport, comparison_error: str = "") -> dict[str, Any]:
     rule_ids = list(RULES)
     driver = {
         "name": "capi-rollout verify",

@@ -48,8 +48,8 @@ def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
     try:
         roots = list(parse_documents(text, path, before, quota))
     except InvalidYaml as error:
-        line = _line_at(text, error.place.line - before)
-        if explanation := _explain(error, line):
+        explanation = _explain(error, _line_at(text, error.place.line - before))
+        if explanation:
             raise InvalidYaml(error.place, explanation) from error
         raise
     except YamlLimitExceeded as error:

@@ -92,9 +92,10 @@ def _describe_problem(
         expected = pattern_descriptions[context["pattern"]]
     else:
         expected = EXPECTED_BY_ERROR_TYPE[error_type].format(**context)
-    # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
-    seen = node.raw_text if error_type == "string_type" and node.raw_text else _describe_value(problem["input"])
-    return f"seen {seen}, expected {expected}"
+    if error_type == "string_type" and node.raw_text:
+        # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
+        return f"seen {node.raw_text}, expected {expected}"
+    return f"seen {_describe_value(problem['input'])}, expected {expected}"
 
 
 def _describe_unknown_key(key: str, valid_keys: list[str], places: list[str]) -> str:
@@ -197,8 +198,10 @@ def _valid_keys_at(model: type[BaseModel], keys: Keys) -> list[str]:
     return [str(info.alias) for info in model.model_fields.values()]
 
 
-def _model_of(annotation: Any) -> type[BaseModel] | None:
+def _model_of(annotation: object) -> type[BaseModel] | None:
     """Return the model class inside an optional or list annotation, such as `Pool` in `tuple[Pool, ...] | None`."""
     if arguments := get_args(annotation):
         return _model_of(arguments[0])
-    return annotation if isinstance(annotation, type) and issubclass(annotation, BaseModel) else None
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        return annotation
+    return None

@@ -30,7 +30,7 @@ _RESERVED = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false", "nul
 class _Dumper(SafeDumper):
     """A YAML dumper with block style, no anchors, no line wrapping, and keys in insertion order."""
 
-    def ignore_aliases(self, data: Any) -> bool:
+    def ignore_aliases(self, data: object) -> bool:
         return True
 
 
@@ -53,12 +53,12 @@ def _represent_string(_: _Dumper, text: str) -> yaml.ScalarNode:
 _Dumper.add_representer(str, _represent_string)
 
 
-def dump(document: Any) -> str:
+def dump(document: object) -> str:
     """Serialize plain dicts, lists, strings, numbers and booleans as one YAML document."""
     return yaml.dump(document, Dumper=_Dumper, sort_keys=False, width=_UNLIMITED_WIDTH, allow_unicode=True)
 
 
-def dump_all(documents: Iterable[Any]) -> str:
+def dump_all(documents: Iterable[object]) -> str:
     """Serialize several YAML documents, separated by `---`."""
     return "---\n".join(dump(document) for document in documents)
 

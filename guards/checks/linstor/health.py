@@ -17,18 +17,17 @@ def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
     patterns = may_be_missing.split(",")
     volumes = []
     for volume in state.volumes:
-        is_ignored = not volume.diskful_replicas and any(fnmatchcase(volume.name, pattern) for pattern in patterns)
-        if not is_ignored:
+        if volume.diskful_replicas:
             volumes.append(volume)
+        elif not any(fnmatchcase(volume.name, pattern) for pattern in patterns):
+            # Waiting cannot end this problem, and the waiver that let the last replica go also hides the hold with
+            # the advice.
+            waiver = f"{MISSING_VOLUME_PREFIX}{volume.name}"
+            advice = f"if it is lost, delete its claim and its PersistentVolume, or add {waiver} to preconditions.waive"
+            return CheckOutcome(CheckState.FAILING, f"{describe_shortage(volume)}; {advice}")
 
-    # Waiting cannot end this problem, and the waiver that let the last replica go also hides the hold with the advice.
-    if lost := next((volume for volume in volumes if not volume.diskful_replicas), None):
-        waiver = f"{MISSING_VOLUME_PREFIX}{lost.name}"
-        advice = f"if it is lost, delete its claim and its PersistentVolume, or add {waiver} to preconditions.waive"
-        return CheckOutcome(CheckState.FAILING, f"{describe_shortage(lost)}; {advice}")
-
-    problems = [problem for problem in map(_describe_volume_fault, volumes) if problem]
-    problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]
+    faults = [*map(_describe_volume_fault, volumes), *map(_describe_node_fault, state.nodes.values())]
+    problems = [fault for fault in faults if fault]
     if not problems:
         return CheckOutcome(CheckState.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
 

@@ -64,13 +64,14 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
         pools = _build_pool_rows(samples)
         replicas = _build_replica_rows(samples, pools, class_by_resource)
         group_by_resource = _build_group_rows(samples, replicas, class_by_resource)
+        definitions = []
+        for name, group in group_by_resource.items():
+            definitions.append(DefinitionRow(name=name, resource_group_name=group.name))
         return Listing(
             nodes=_build_node_rows(samples),
             pools=pools,
             resources=replicas,
-            definitions=[
-                DefinitionRow(name=name, resource_group_name=group.name) for name, group in group_by_resource.items()
-            ],
+            definitions=definitions,
             group_by_definition=group_by_resource,
             controller_properties=controller_properties,
         )
@@ -130,23 +131,23 @@ def _build_replica_rows(
         )
         volumes_by_replica[resource, node].append(volume)
 
-    return [
-        _build_replica_row(resource, node, volumes, class_by_resource[resource])
-        for (resource, node), volumes in volumes_by_replica.items()
-    ]
+    rows = []
+    for (resource, node), volumes in volumes_by_replica.items():
+        rows.append(_build_replica_row(resource, node, volumes, class_by_resource[resource]))
+    return rows
 
 
 def _build_replica_row(name: str, node: str, volumes: list[_VolumeMetrics], storage_class: StorageClass) -> ResourceRow:
     """Return one replica, from the JSON that `/v1/view/resources` would have for it."""
-    volume_rows = [
-        {
+    volume_rows = []
+    for volume in volumes:
+        volume_row = {
             "volume_number": volume.number,
             "storage_pool_name": volume.pool_name,
             "allocated_size_kib": volume.allocated_kib,
             "state": {"disk_state": _DISK_STATES.get(volume.state)},
         }
-        for volume in volumes
-    ]
+        volume_rows.append(volume_row)
     row = {
         "name": name,
         "node_name": node,

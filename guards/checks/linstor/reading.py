@@ -86,12 +86,17 @@ def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
 def _build_node(
     row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, kubernetes: KubernetesNode | None
 ) -> Node:
-    with_disks = [pool for pool in pools if pool.node_name == row.name and pool.provider_kind != "DISKLESS"]
+    pools_with_disks = {}
+    for pool in pools:
+        if pool.node_name == row.name and pool.provider_kind != "DISKLESS":
+            pools_with_disks[pool.storage_pool_name] = _build_pool(pool)
+
+    is_online = row.connection_status == "ONLINE" and {"DELETE", "EVICTED"}.isdisjoint(row.flags)
     return Node(
         name=row.name,
-        online=row.connection_status == "ONLINE" and {"DELETE", "EVICTED"}.isdisjoint(row.flags),
+        online=is_online,
         accepts_new_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
-        pools={pool.storage_pool_name: _build_pool(pool) for pool in with_disks},
+        pools=pools_with_disks,
         satellite=satellite,
         has_kubernetes_node=kubernetes is not None,
         ready=kubernetes is not None and kubernetes.ready,
@@ -128,10 +133,10 @@ def _build_volumes(
     volumes = _build_existing_volumes(listing, nodes, pvs_by_resource)
     known_names = {volume.resource_name for volume in volumes}
     known_names.update(definition.name for definition in listing.definitions if _is_being_deleted(definition))
-    missing_volumes = [
-        _build_missing_volume(pvs[0]) for name, pvs in pvs_by_resource.items() if name not in known_names
-    ]
-    return sorted(volumes + missing_volumes, key=lambda volume: volume.name)
+    for name, pvs in pvs_by_resource.items():
+        if name not in known_names:
+            volumes.append(_build_missing_volume(pvs[0]))
+    return sorted(volumes, key=lambda volume: volume.name)
 
 
 def _build_existing_volumes(
@@ -237,9 +242,16 @@ def _build_replica(
 
     DRBD knows its peers by host name, which `node_by_host` translates to the names of their nodes.
     """
-    connections = row.connections or {}
-    connected = [host.lower() for host, connection in connections.items() if connection.connected]
-    standalone = [host.lower() for host, connection in connections.items() if connection.message == "StandAlone"]
+    connected_peers = set()
+    standalone_peers = set()
+    for host, connection in (row.connections or {}).items():
+        peer = node_by_host.get(host.lower())
+        if peer is None:
+            continue
+        if connection.connected:
+            connected_peers.add(peer)
+        if connection.message == "StandAlone":
+            standalone_peers.add(peer)
 
     return Replica(
         node=node,
@@ -251,8 +263,8 @@ def _build_replica(
         disk_states=_disk_states(row, siblings),
         pool_names=frozenset(volume.storage_pool_name for volume in row.volumes),
         allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
-        connected_peer_names=frozenset(node_by_host[host] for host in connected if host in node_by_host),
-        standalone_peer_names=frozenset(node_by_host[host] for host in standalone if host in node_by_host),
+        connected_peer_names=frozenset(connected_peers),
+        standalone_peer_names=frozenset(standalone_peers),
         created_at=_parse_creation_time(row.create_timestamp),
     )
 

@@ -26,8 +26,7 @@ from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
 
-MAX_REPORTED_DELETIONS = 3
-"""How many stuck deletions are reported at a time, the oldest first."""
+MAX_REPORTED_DELETIONS = 3  # at a time, the oldest first
 
 _ETCD_HOOKS = ("kcp-cleanup", "tcp-cleanup", "rke2-cleanup", "etcd")
 """Parts of the names of the pre-terminate hooks in which control-plane providers remove an etcd member."""
@@ -81,14 +80,14 @@ def _stuck_threshold(poll: Poll, machine: Machine) -> timedelta:
     return min(poll.parameters.stuck_after, poll.progress_timeout(machine.scope))
 
 
-class StageAdvice(NamedTuple):
+class _StageAdvice(NamedTuple):
     """The explanation of one stage of a deletion."""
 
     awaited: str  # such as "the drain of Node w-1"
     remedies: list[Remedy]
 
 
-def _explain_stage(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdvice:
+def _explain_stage(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     """Return what the deletion waits for at its current stage, and how to unblock or skip that stage."""
     if machine.paused or poll.snapshot.cluster.paused:  # no stage can end during a pause
         return _explain_pause(poll, machine)
@@ -96,7 +95,7 @@ def _explain_stage(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdv
     return explain(poll, machine, teardown)
 
 
-def _explain_pause(poll: Poll, machine: Machine) -> StageAdvice:
+def _explain_pause(poll: Poll, machine: Machine) -> _StageAdvice:
     if machine.paused:
         subject = f"Machine {machine.name}"
         command = commands.end_maintenance_remedy(poll, machine).command
@@ -104,36 +103,36 @@ def _explain_pause(poll: Poll, machine: Machine) -> StageAdvice:
         subject = f"Cluster {poll.snapshot.cluster.name}"
         command = ""
     resume = safe_remedy(f"resume {subject} once the reason for its pause is gone", command)
-    return StageAdvice(f"the paused {subject}", [resume])
+    return _StageAdvice(f"the paused {subject}", [resume])
 
 
-def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> StageAdvice:
+def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
     remedies = [
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
-    return StageAdvice(f"the drain of Node {machine.node_name}", remedies)
+    return _StageAdvice(f"the drain of Node {machine.node_name}", remedies)
 
 
-def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> StageAdvice:
+def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
     remedies = [
         inspection_remedy(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
-    return StageAdvice(f"the volumes of Node {machine.node_name} to detach", remedies)
+    return _StageAdvice(f"the volumes of Node {machine.node_name} to detach", remedies)
 
 
-def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdvice:
+def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
     awaited = f"the hook {join_truncated(teardown.hook_annotations)}" if teardown.hook_annotations else "a hook"
     removable = [hook for hook in teardown.hook_annotations if not _may_be_etcd_hook(poll, machine, hook)]
     if teardown.hook_annotations and not removable:
         text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
-        return StageAdvice(awaited, [inspection_remedy(text, commands.GET_PROVIDERS)])
+        return _StageAdvice(awaited, [inspection_remedy(text, commands.GET_PROVIDERS)])
 
     repair = f"repair the controller that owns the hook of {machine.name}"
     remedies = [inspection_remedy(repair, commands.describe_machines(poll, machine))]
@@ -142,7 +141,7 @@ def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdv
         text = f"if you have done its work, remove the hook {hook_name}, which may protect data"
         remove_annotation = _annotate_command(poll, machine, f"{hook}-")
         remedies.append(Remedy(text, remove_annotation, commands.removal_risk(machine)))
-    return StageAdvice(awaited, remedies)
+    return _StageAdvice(awaited, remedies)
 
 
 def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
@@ -154,32 +153,32 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
     return any(part in hook for part in _ETCD_HOOKS)
 
 
-def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> StageAdvice:
+def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> _StageAdvice:
     config = teardown.bootstrap_ref
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
     remedies = [
         inspection_remedy(f"check the provider of {config}", commands.GET_PROVIDERS),
         Remedy(skip, commands.drop_finalizers(poll, config), Risk.SAFEGUARDS),
     ]
-    return StageAdvice(f"its bootstrap configuration: {config} keeps a finalizer", remedies)
+    return _StageAdvice(f"its bootstrap configuration: {config} keeps a finalizer", remedies)
 
 
-def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> StageAdvice:
+def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
     remedies = [
         inspection_remedy("read why Cluster API's controller cannot delete the Node", commands.GET_CORE_CONTROLLER),
         safe_remedy(f"delete Node {machine.node_name} in the workload cluster, since its host is already released"),
     ]
-    return StageAdvice(f"the deletion of Node {machine.node_name}", remedies)
+    return _StageAdvice(f"the deletion of Node {machine.node_name}", remedies)
 
 
-def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> StageAdvice:
+def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> _StageAdvice:
     describe = commands.describe_machines(poll, machine)
     remedies = [
         inspection_remedy("check Cluster API's controller and its log", commands.GET_CORE_CONTROLLER),
         inspection_remedy(f"check who owns the finalizers of {machine.name}", describe),
     ]
-    return StageAdvice("Cluster API's controller, or for another controller's finalizer", remedies)
+    return _StageAdvice("Cluster API's controller, or for another controller's finalizer", remedies)
 
 
 def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
@@ -198,7 +197,7 @@ class _ProviderAdvice:
     """
 
 
-def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> StageAdvice:
+def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> _StageAdvice:
     """Describe an infrastructure object whose provider does not release it, as when its host has died.
 
     A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
@@ -208,18 +207,12 @@ def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) ->
     A `Teardown` describes the deletion in progress. It names the infrastructure object, and has the providerID from
     which the host's own object, a Server or a BareMetalHost, is found.
     """
-    awaited = f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer"
-    remedies = [_investigation_remedy(poll, machine, teardown)]
-    remedies += _abandon_host_remedies(poll, machine, teardown)
-    return StageAdvice(awaited, remedies)
+    advice = _provider_advice(poll, machine, teardown)
+    remedies = [advice.investigate, *_abandon_host_remedies(poll, machine, teardown, advice.retire)]
+    return _StageAdvice(f"its infrastructure: {teardown.infrastructure_ref} keeps a finalizer", remedies)
 
 
-def _investigation_remedy(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
-    """Return the remedy that lets the provider finish the deletion."""
-    return _provider_advice(poll, machine, teardown).investigate
-
-
-def _abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
+def _abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown, retire: Step) -> Iterator[Remedy]:
     """Yield how to end the deletion without the provider. The last control-plane machine is never given up.
 
     The host may still run with its disks, so it must leave etcd, be retired and be powered off, in that order.
@@ -231,7 +224,7 @@ def _abandon_host_remedies(poll: Poll, machine: Machine, teardown: Teardown) -> 
             return  # its disks have the only copy of etcd's data
         steps.append(_etcd_removal_step(poll, machine, other_members))
 
-    steps.append(_provider_advice(poll, machine, teardown).retire)
+    steps.append(retire)
     steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
     text = (
         f"remove the finalizers of {teardown.infrastructure_ref}, which gives up the host and its data "
@@ -309,7 +302,7 @@ def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
     )
 
 
-_STAGES: Mapping[str, Callable[[Poll, Machine, Teardown], StageAdvice]] = {
+_STAGES: Mapping[str, Callable[[Poll, Machine, Teardown], _StageAdvice]] = {
     "WaitingForPreDrainHook": _explain_hooks,
     "DrainingNode": _explain_drain,
     "WaitingForVolumeDetach": _explain_volume_detach,

@@ -63,8 +63,12 @@ def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     joined = [machine for machine in machines if not never_had_a_node(machine)]
     if len(joined) >= pool.replicas:  # the pool is complete without the machines that never had a Node
         machines = joined
-    down = [machine for machine in machines if not machine.is_leaving_etcd and is_down(machine, poll)]
-    return [machine for machine in down if not is_starting(poll, machine)]
+
+    down = []
+    for machine in machines:
+        if not machine.is_leaving_etcd and is_down(machine, poll) and not is_starting(poll, machine):
+            down.append(machine)
+    return down
 
 
 def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:

@@ -20,7 +20,7 @@ from guards.core.gate.replacements.checks import is_routine_wait
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.poll import Poll
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Wait
 from guards.core.wording import join_truncated
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Purpose, multi_command_remedy
@@ -104,7 +104,9 @@ def _other_wait_findings(poll: Poll) -> list[Finding]:
 
 def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the broken workloads that no wait names. A removal that another failure holds has no waits."""
-    waits = [wait for pool_plan in plan(poll) for wait in pool_plan.waits]
+    waits: list[Wait] = []
+    for pool_plan in plan(poll):
+        waits += pool_plan.waits
     waits += [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
     for broken in find_broken_workloads(poll).values():
         # A routine wait means that a new result is about to arrive.

@@ -18,8 +18,6 @@ from guards.shared.check_specs import decode_checks
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import is_waived
 
-_EVERY_POOL = ""  # the pool key of a setting that applies to all pools
-
 
 def unused_name_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each machine in `repairMachines` that the run will not replace.
@@ -59,7 +57,7 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
     if not parameters.enforce:
         return
 
-    known_keys: set[str] = {_EVERY_POOL, Scope.CONTROL_PLANE}
+    known_keys: set[str] = {"", Scope.CONTROL_PLANE}  # the empty key stands for all pools
     known_keys.update(pool_key_of(pool) for pool in poll.snapshot.pools)
     known_keys.update(parameters.exempt)  # the snapshot omits exempt pools
 
@@ -93,9 +91,7 @@ def unused_waiver_findings(poll: Poll) -> Iterator[Finding]:
 
     for waiver in poll.parameters.waive:
         rule, _, name = waiver.partition("/")
-        if not name:
-            continue  # it waives the whole rule
-        if rule not in evaluated_rules:
+        if not name or rule not in evaluated_rules:  # without a name, it waives the whole rule
             continue
 
         object_names = [outcome.object_name for outcome in outcomes if outcome.rule == rule]

@@ -99,10 +99,11 @@ def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[
 
 
 def findings_with_start(poll: Poll, start: Start, findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    return tuple(
-        replace(finding, remedies=remedies_with_start(poll, start, finding.rule, finding.remedies))
-        for finding in findings
-    )
+    worded = []
+    for finding in findings:
+        remedies = remedies_with_start(poll, start, finding.rule, finding.remedies)
+        worded.append(replace(finding, remedies=remedies))
+    return tuple(worded)
 
 
 def is_over_budget(poll: Poll, *scopes: Scope) -> bool:

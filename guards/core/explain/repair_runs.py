@@ -159,7 +159,8 @@ def _target_variants(
     """
     without_data = tuple(machine for machine in down if holds_no_data(poll, machine))
     with_data = [machine for machine in down if machine not in without_data]
-    with_data.sort(key=lambda machine: _operator_preference(machine, named_machines))
+    # The named machines come first, and then those with the `delete-machine` annotation.
+    with_data.sort(key=lambda machine: (machine.name not in named_machines, not machine.has_delete_annotation))
     scale_downs = _new_scale_downs(poll, attempt, without_data, with_data)
 
     # A scale-down is pending if the pool has more machines than replicas, even after the attempt's change to them.
@@ -171,11 +172,6 @@ def _target_variants(
         outdated_without_data = tuple(machine for machine in without_data if machine.outdated_reasons)
         replaceable = _replacement_targets(attempt, with_data, named_machines)
         yield _attempts_for_targets(attempt, [outdated_without_data, replaceable]) + scale_downs
-
-
-def _operator_preference(machine: Machine, named_machines: Sequence[str]) -> tuple[bool, bool]:
-    """Return a sort key that puts named machines first, and then those with the `delete-machine` annotation."""
-    return machine.name not in named_machines, not machine.has_delete_annotation
 
 
 def _new_scale_downs(

@@ -19,6 +19,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from guards.core.explain.manual_repairs import sibling_machines
 from guards.core.explain.new_machines import was_seen_ready
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step
 from guards.core.gate import commands
@@ -202,8 +203,9 @@ def _can_revert_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
 def _commits_against_side_effects(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
     """Return the commits that keep Cluster API from removing a second machine, or from delaying the new successor."""
     commits = []
-    removals = [removal for removal in predict_removals(poll, pool) if successor in removal.machines]
-    if any(len(removal.machines) > 1 for removal in removals):  # a scale-down would take another machine along
+    removals = predict_removals(poll, pool)
+    # A scale-down would take another machine along.
+    if any(successor in removal.machines and len(removal.machines) > 1 for removal in removals):
         count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         commits.append(f"set replicas of {pool} to {count} until the retry has ended")
     if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
@@ -230,11 +232,7 @@ def _marking_steps(poll: Poll, replacement: Replacement, pool: Pool, successor: 
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
 
-    siblings = [
-        sibling
-        for sibling in machines
-        if sibling is not successor and sibling.machine_set_uid == successor.machine_set_uid
-    ]
+    siblings = [sibling for sibling in sibling_machines(poll, pool, successor) if sibling is not successor]
     text = f"make {successor.name} go first"
     # The annotation survives an in-place update, and the provider would then keep picking this machine.
     if replacement.is_in_place:

@@ -26,7 +26,9 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
 
     pool_plans = [pool_plan for pool_plan in plan(poll) if pool_plan.pool in poll.pools]
     # A failure that already delays a removal is reported as a wait, and needs no advance warning.
-    wait_keys = {wait.key for pool_plan in pool_plans for wait in pool_plan.waits}
+    wait_keys: set[str] = set()
+    for pool_plan in pool_plans:
+        wait_keys.update(wait.key for wait in pool_plan.waits)
 
     findings: dict[str, Finding] = {}
     for outcome in _upcoming_blockers(poll, pool_plans):

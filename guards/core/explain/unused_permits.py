@@ -135,8 +135,7 @@ def _may_have_rejected_machine_set(poll: Poll) -> bool:
         if pool is None or not pool.machine_sets:
             continue
         # The rejection itself is not visible here. Its symptom is that no up-to-date MachineSet has replicas.
-        current_sets = [machine_set for machine_set in pool.machine_sets if not machine_set.is_outdated]
-        if not any(machine_set.replicas for machine_set in current_sets):
+        if not any(machine_set.replicas and not machine_set.is_outdated for machine_set in pool.machine_sets):
             return True
     return False
 
@@ -156,10 +155,14 @@ def _diagnose(poll: Poll, unused: _UnusedPermit) -> Finding | None:
     if error := _reported_error(pool, machine):
         text = f'{symptom}, and the controller reports "{error}"'
         return Finding("unused-permit", text, subject=pool.reference, remedies=(retry,))
-    if machine and (finding := _wrong_machine_finding(poll, pool, machine, queue, symptom)):
-        return finding
 
-    tentative_remedies = _tentative_remedies(poll, unused, machine) if machine else []
+    tentative_remedies = []
+    if machine:
+        finding = _wrong_machine_finding(poll, pool, machine, queue, symptom)
+        if finding:
+            return finding
+        tentative_remedies = _tentative_remedies(poll, unused, machine)
+
     limit = max_retry_delay(poll, pool)
     if _was_rejected(pool) and unused.allowed_for <= limit:
         text = f"{symptom}: the controller backs off after rejected writes, for up to {format_duration(limit)}"

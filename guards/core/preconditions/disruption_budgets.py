@@ -125,7 +125,8 @@ def find_drain_obstacles(budgets: Sequence[DisruptionBudget], pods: Sequence[Pod
 
     blocked_nodes: dict[DrainObstacle, set[str]] = {}
     for pod in filter(_is_subject_to_budgets, pods):
-        if obstacle := _find_overlap(budgets_by_pod[pod]) or refusal_by_pod.get(pod):
+        obstacle = _find_overlap(budgets_by_pod[pod]) or refusal_by_pod.get(pod)
+        if obstacle:
             blocked_nodes.setdefault(obstacle, set()).add(pod.node_name)
     return blocked_nodes
 
@@ -214,9 +215,16 @@ def budget_outcomes(
     """For each obstacle, report the first Ready machine that it blocks, and every blocked one that is not Ready."""
     for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget_name, obstacle.cause)):
         problem = f"PodDisruptionBudget {obstacle.budget_name} {obstacle.cause}"
-        blocked = [machine for machine in drained if machine.node_name in blocked_nodes[obstacle]]
-        ready = [machine for machine in blocked if machine.ready_status is Ready.TRUE]
-        not_ready = [machine for machine in blocked if machine.ready_status is not Ready.TRUE]
+        ready = []
+        not_ready = []
+        for machine in drained:
+            if machine.node_name not in blocked_nodes[obstacle]:
+                continue
+            if machine.ready_status is Ready.TRUE:
+                ready.append(machine)
+            else:
+                not_ready.append(machine)
+
         for machine in ready[:1] + not_ready:
             yield PreconditionOutcome(
                 "disruption-budget",

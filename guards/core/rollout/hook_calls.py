@@ -77,7 +77,9 @@ def _prepared_results(
     """
     before_hooks = select_hook_names(poll.parameters.hooks, Phase.BEFORE_MACHINE, [pool_key])
     user_hooks = [name for name in before_hooks if name not in storage_steps]
-    only_result = departure.before_hook_results.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+    only_result = ""
+    if len(user_hooks) == 1:
+        only_result = departure.before_hook_results.get(user_hooks[0], "")
 
     results = {}
     for name in select_hook_names(poll.parameters.hooks, Phase.AFTER_MACHINE, [pool_key]):

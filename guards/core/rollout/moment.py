@@ -17,6 +17,7 @@ from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
+from guards.core.rollout.messages.log_lines import describe_budgets
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
@@ -67,7 +68,7 @@ def check_budget_now(poll: Poll) -> Result:
         findings = _permits_over_budget(poll)
     if findings:
         return Result.failed(Exit.REFUSED, *prepend_remedies(suggest_remedies(poll), findings))
-    return Result(Exit.DONE, "; ".join(counts.describe() for counts in count_budgets(poll)))
+    return Result(Exit.DONE, "; ".join(describe_budgets(poll)))
 
 
 def _missing_replica_findings(poll: Poll) -> list[Finding]:
@@ -104,10 +105,10 @@ def _permits_over_budget(poll: Poll) -> list[Finding]:
 
 def _usable_permit_findings(poll: Poll) -> list[Finding]:
     revoke_remedy = safe_remedy("if no run is active, revoke it", commands.cli(poll, "gate close"))
-    return [
-        Finding("permit", f"the permit for {permit} may still be used", remedies=(revoke_remedy,))
-        for permit in usable_permits(poll)
-    ]
+    findings = []
+    for permit in usable_permits(poll):
+        findings.append(Finding("permit", f"the permit for {permit} may still be used", remedies=(revoke_remedy,)))
+    return findings
 
 
 def _unknown_status_findings(poll: Poll) -> list[Finding]:
@@ -168,5 +169,5 @@ def _work_in_progress_finding(poll: Poll) -> Finding:
 def describe_settled(poll: Poll) -> str:
     """Return the status message for a cluster in which `unsettled_findings` finds nothing."""
     cluster = poll.snapshot.cluster
-    summary = "; ".join(counts.describe() for counts in count_budgets(poll))
+    summary = "; ".join(describe_budgets(poll))
     return f"Cluster {cluster.namespace}/{cluster.name} has settled: {summary}"

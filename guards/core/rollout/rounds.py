@@ -47,9 +47,9 @@ from guards.core.gate.replacements.soak import replacement_soak_waits, soak_time
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls
-from guards.core.rollout.rules.waiting import replacements_to_await
-from guards.core.rollout.tracking.completion import describe_work_left
-from guards.core.rollout.tracking.preparations import is_removable_now, with_preparations
+from guards.core.rollout.rules.outlook import has_due_after_hooks
+from guards.core.rollout.rules.waiting import has_work_or_open_replacements
+from guards.core.rollout.tracking.preparations import is_removable_now, waits_of_removal, with_preparations
 from guards.core.rounds import Round
 from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase, select_hook_names
@@ -70,9 +70,9 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
 
     desired_rounds = [*_rounds_for_replacements(poll, step_scope), *_rounds_for_removals(poll, step_scope)]
     desired_by_machine = {round_.machine_name: round_ for round_ in desired_rounds}
-    rounds = [
-        _advance_round(poll, current, desired_by_machine.get(current.machine_name)) for current in poll.run_state.rounds
-    ]
+    rounds = []
+    for current in poll.run_state.rounds:
+        rounds.append(_advance_round(poll, current, desired_by_machine.get(current.machine_name)))
 
     # Rounds run in the order in which they are added, so add those that call hooks first.
     hooks_first = sorted(desired_by_machine.values(), key=lambda round_: not round_.stage.runs_hooks)
@@ -181,8 +181,10 @@ def _advance_round(poll: Poll, current: Round, desired: Round | None) -> Round:
 
 def _enter_stage(poll: Poll, current: Round, desired: Round) -> Round:
     """Return the current round, moved to the stage of `desired` and with its hook calls."""
-    # Note the state of the machine's in-place updates when hooks are called. If it changes, their result is void.
-    update_marker = find_update_marker(poll, current.machine_name) if desired.hook_calls else current.update_marker
+    update_marker = current.update_marker
+    if desired.hook_calls:
+        # Note the state of the machine's in-place updates when hooks are called. If it changes, their result is void.
+        update_marker = find_update_marker(poll, current.machine_name)
     return replace(
         current,
         stage=desired.stage,
@@ -247,11 +249,10 @@ def _resolve_from_replacement(poll: Poll, current: Round, replacement_name: str)
 
 def _are_hooks_stored_as_pending(poll: Poll, replacement_name: str, machine_name: str) -> bool:
     """Return whether the RolloutPermit still lists the machine's hooks as pending."""
-    stored_replacements = gate_of(poll.snapshot).records.replacements
-    return any(
-        replacement.name == replacement_name and replacement.has_pending_hooks(machine_name)
-        for replacement in stored_replacements
-    )
+    for replacement in gate_of(poll.snapshot).records.replacements:
+        if replacement.name == replacement_name and replacement.has_pending_hooks(machine_name):
+            return True
+    return False
 
 
 def _is_removed_next(poll: Poll, machine_name: str) -> bool:
@@ -274,8 +275,11 @@ def _must_repeat_hooks(poll: Poll, current: Round, desired: Round) -> bool:
         return False
 
     # Before hooks can be needed again although they have succeeded, for example if their effect has worn off.
-    hook_runs = (find_hook_run(poll, current.machine_name, phase) for phase in desired.hook_calls)
-    return any(hook_run and not hook_run.failure_message for hook_run in hook_runs)
+    for phase in desired.hook_calls:
+        hook_run = find_hook_run(poll, current.machine_name, phase)
+        if hook_run and not hook_run.failure_message:
+            return True
+    return False
 
 
 def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
@@ -284,18 +288,18 @@ def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
     Exempt pools get no rounds. No round is started if the supervising step is about to end, because the round would
     fail when it does. The run's next step takes over that replacement.
     """
-    is_step_ending = not (
-        describe_work_left(poll, poll.scopes_up_to(step_scope)) or replacements_to_await(poll, step_scope)
-    )
-    unfinished_rounds = [round_ for round_ in poll.run_state.rounds if not round_.is_finished]
+    is_step_ending = not has_work_or_open_replacements(poll, step_scope)
+    machines_by_replacement: dict[str, list[str]] = {}
+    for round_ in poll.run_state.rounds:
+        if not round_.is_finished:
+            machines_by_replacement.setdefault(round_.replacement_name, []).append(round_.machine_name)
+
     for replacement in open_replacements(poll):
         if replacement.removal_started_at is None or replacement.pool_key in poll.parameters.exempt:
             continue
         if awaits_control_plane(poll, replacement):
             continue
-        machines_with_rounds = [
-            round_.machine_name for round_ in unfinished_rounds if round_.replacement_name == replacement.name
-        ]
+        machines_with_rounds = machines_by_replacement.get(replacement.name, [])
         if is_step_ending and not machines_with_rounds:
             continue
 
@@ -306,8 +310,8 @@ def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
 def _machines_to_follow(poll: Poll, replacement: Replacement, machines_with_rounds: list[str]) -> list[str]:
     """Return a replacement's machines that have a round or pending hooks, or else one to stand for it."""
     machines_with_hooks = [departure.machine_name for departure in replacement.departures_awaiting_hooks]
-    if machine_names := list(dict.fromkeys(machines_with_rounds + machines_with_hooks)):
-        return machine_names
+    if machines_with_rounds or machines_with_hooks:
+        return list(dict.fromkeys(machines_with_rounds + machines_with_hooks))
     if find_open_round(poll, replacement.removed_machine_name):
         return [replacement.removed_machine_name]
     return [replacement.name]
@@ -350,26 +354,27 @@ def _rounds_for_removals(poll: Poll, step_scope: Scope) -> Iterator[Round]:
     The `beforeMachine` hooks run for one machine at a time. They wait until any `afterMachine` hooks that are due have
     finished. They do not start if the machine can already be removed, or if they have been repeated too often.
     """
-    is_prepare_stage_free = not any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll))
+    is_prepare_stage_free = not has_due_after_hooks(poll)
     for pool_plan, removal in _removals_of_step(poll, step_scope):
         pool_key = pool_key_of(pool_plan.pool)
         for machine in machines_with_data(removal):
             if removal in pool_plan.allowed_removals:
-                yield Round(UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.REPLACE)
+                yield Round(UNNUMBERED, machine.name, pool_key, Stage.REPLACE)
                 continue
 
-            is_next = is_prepare_stage_free and _awaits_only_hooks(pool_plan, removal)
-            if is_next and (calls := encode_before_calls(poll, pool_key, machine.name)):
-                is_prepare_stage_free = False  # reserved for this machine, even if its hooks do not start
-                if _should_start_hooks(poll, machine.name):
-                    yield Round(
-                        UNNUMBERED, machine_name=machine.name, pool_key=pool_key, stage=Stage.PREPARE, hook_calls=calls
-                    )
+            if not is_prepare_stage_free or not _awaits_only_hooks(pool_plan, removal):
+                continue
+            calls = encode_before_calls(poll, pool_key, machine.name)
+            if not calls:
+                continue
+
+            is_prepare_stage_free = False  # reserved for this machine, even if its hooks do not start
+            if _should_start_hooks(poll, machine.name):
+                yield Round(UNNUMBERED, machine.name, pool_key, Stage.PREPARE, hook_calls=calls)
 
 
 def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:
-    """Return whether hooks are all that delays the removal. A wait refers to a removal by its machines' names."""
-    return {wait.rule for wait in pool_plan.waits if wait.delayed_machines_text == removal.key} == {"hook"}
+    return {wait.rule for wait in waits_of_removal(pool_plan, removal)} == {"hook"}
 
 
 def _should_start_hooks(poll: Poll, machine_name: str) -> bool:

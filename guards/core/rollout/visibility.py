@@ -15,8 +15,7 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
 
-MIN_FAULT_TOLERANT_MEMBERS = 3
-"""The size of the smallest etcd cluster that keeps its quorum when a member fails."""
+MIN_FAULT_TOLERANT_MEMBERS = 3  # the smallest etcd cluster that keeps its quorum when a member fails
 
 
 def lost_visibility_failure(poll: Poll) -> Finding | None:
@@ -40,7 +39,7 @@ def _outage_finding(poll: Poll) -> Finding:
     suggestions = [inspect_cluster_remedy(poll)]
     if cluster.paused:
         details.append("the Cluster is paused")
-    if _was_short_of_members(poll):
+    if not is_upgrading and _was_short_of_members(poll):  # an upgrade of Cluster API explains the unknown status
         details.append("etcd has probably lost quorum")
         suggestions.insert(0, safe_remedy("bring a control-plane node back, and delete nothing"))
 
@@ -55,6 +54,4 @@ def _was_short_of_members(poll: Poll) -> bool:
     machines = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     members = sum(bool(machine.node_name) and not is_departing(machine) for machine in machines)
     replicas = sum(pool.replicas for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE))
-    if any(machine.has_only_legacy_conditions for machine in snapshot.machines):
-        return False  # an upgrade of Cluster API explains the unknown status
     return 0 < members < min(replicas, MIN_FAULT_TOLERANT_MEMBERS)

@@ -100,7 +100,6 @@ def wrong_machine_type(successor: Successor, rendering: RenderedConfig) -> Itera
 def _wrong_generate_type(
     successor: Successor, rendering: RenderedConfig, config: ConfigObject
 ) -> Iterator[RuleFinding]:
-    """Report a `generateType` that does not fit the pool."""
     node = config.spec.at("generateType")
     if node is None:
         return
@@ -120,8 +119,10 @@ def _wrong_type_field(successor: Successor, rendering: RenderedConfig, config: C
     if node and node.text():
         if fault := _describe_mismatch(successor, node.text()):
             yield value_finding(successor, rendering, node, f"machine.type {fault}")
-    elif _data_lacks_type(successor, rendering, config) and (fault := _describe_mismatch(successor, machine_type="")):
-        yield make_finding(RuleLevel.ERROR, config, config.spec, f"data: machine.type {fault}")
+    elif _data_lacks_type(successor, rendering, config):
+        fault = _describe_mismatch(successor, machine_type="")
+        if fault:
+            yield make_finding(RuleLevel.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
 def _data_lacks_type(successor: Successor, rendering: RenderedConfig, config: ConfigObject) -> bool:

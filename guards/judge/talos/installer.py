@@ -62,8 +62,10 @@ def retired_installer(successor: Successor, rendering: RenderedConfig) -> Iterat
 def find_installer_node(rendering: RenderedConfig) -> YamlNode | None:
     """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
-    if unattended and (image := unattended.at("installer", "image")):
-        return image
+    if unattended:
+        image = unattended.at("installer", "image")
+        if image:
+            return image
     return rendering.main_document.at("machine", "install", "image")
 
 

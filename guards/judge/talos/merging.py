@@ -182,7 +182,8 @@ def _with_child(node: YamlNode | None, key: str, value: YamlNode, operation: Yam
 def _without_child(node: YamlNode, key: str, operation: YamlNode) -> YamlNode:
     index = _list_index(node, key)
     if index is None:
-        entries = {name: value for name, value in node.entries().items() if name != key}
+        entries = dict(node.entries())
+        entries.pop(key, None)
         return YamlNode(entries, operation.place)
     items = [item for position, item in enumerate(node.items()) if position != index]
     return YamlNode(items, operation.place)

@@ -7,7 +7,7 @@ the keys and certificates that the bootstrap provider has generated.
 
 import difflib
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
@@ -70,8 +70,11 @@ def _section_faults(name: str, section: YamlNode, *, check_keys: bool) -> Iterat
         return
     for key, node in section.entries().items():
         if key not in SECTION_FIELDS[name] and key != "$patch":
-            hint = _closest_key_hint(key, SECTION_FIELDS[name])
-            yield PatchFault(node, f"unknown key {name}.{_mask_key(key, node)}{hint}")
+            text = f"unknown key {name}.{_mask_key(key, node)}"
+            closest = difflib.get_close_matches(key, SECTION_FIELDS[name], n=1)
+            if closest:
+                text += f"; the closest is {closest[0]}"
+            yield PatchFault(node, text)
 
 
 def _mask_key(key: str, node: YamlNode) -> str:
@@ -79,11 +82,6 @@ def _mask_key(key: str, node: YamlNode) -> str:
     if _PLAUSIBLE_KEY.fullmatch(key) and node.value is not None:
         return key
     return "*"
-
-
-def _closest_key_hint(key: str, valid_keys: Collection[str]) -> str:
-    closest = difflib.get_close_matches(key, valid_keys, n=1)
-    return f"; the closest is {closest[0]}" if closest else ""
 
 
 def _operation_faults(operation: YamlNode) -> Iterator[PatchFault]:
@@ -97,7 +95,7 @@ def _operation_faults(operation: YamlNode) -> Iterator[PatchFault]:
         yield PatchFault(operation, "the path of an operation must begin with /")
     elif verb in ("add", "replace") and "value" not in operation.entries():
         yield PatchFault(operation, f"the {verb} operation has no value")
-    elif verb == "move" and from_node and from_node.text() in _ROOT_PATHS:
+    elif verb == "move" and from_node and from_node.text() in _ROOT_PATHS:  # a move also removes its source
         yield PatchFault(operation, f"move of {from_node.text() or 'everything'} {_REMOVES_CONFIG_TEXT}")
     elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
         yield PatchFault(operation, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}")

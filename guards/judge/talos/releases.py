@@ -79,7 +79,12 @@ _PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v?([^@]+)(?:@.*
 
 def find_provider_releases(images: Iterable[str]) -> frozenset[str]:
     """Return the release, such as `0.6.12`, in the tag of each image that is the bootstrap provider's."""
-    return frozenset(match[1] for image in images if (match := _PROVIDER_IMAGE_PATTERN.fullmatch(image)))
+    releases = set()
+    for image in images:
+        match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
+        if match:
+            releases.add(match[1])
+    return frozenset(releases)
 
 
 def find_provider_talos(releases: Iterable[str]) -> MinorVersion | None:

@@ -92,7 +92,6 @@ class RenderedConfig:
         return None
 
     def before_patch(self, index: int) -> "RenderedConfig":
-        """Return the rendering before the patch at `index`."""
         return replace(self, documents=self.patch_steps[index].before, patch_steps=self.patch_steps[:index])
 
     def with_patches(self, patches: Iterator[Patch]) -> "RenderedConfig":
@@ -198,8 +197,10 @@ def resolve_talos_version(successor: Successor, config: ConfigObject) -> MinorVe
 def talosctl_version(successor: Successor) -> MinorVersion | None:
     """Return the version of the command's talosctl, or None if it has none that works."""
     get_talosctl = successor.capabilities.get_talosctl
+    if get_talosctl is None:
+        return None
     try:
-        return parse_minor_version(get_talosctl().version) if get_talosctl else None
+        return parse_minor_version(get_talosctl().version)
     except TalosctlUnavailable:
         return None
 
@@ -212,8 +213,9 @@ def _generated_documents(talos_version: MinorVersion | None) -> Documents:
         features = {"stableHostname": talos_version >= _STABLE_HOSTNAME_SINCE}
         return {MAIN_DOCUMENT: to_node({"machine": {"features": features}}, NO_LOCATION)}
 
-    # A provider that is built on Talos 1.14 generates no machine.install for it.
-    main = {"machine": {"install": {"grubUseUKICmdline": True}}} if talos_version <= TESTED_TALOS else {}
+    main = {}
+    if talos_version <= TESTED_TALOS:  # a provider that is built on Talos 1.14 generates no machine.install for it
+        main["machine"] = {"install": {"grubUseUKICmdline": True}}
     return {
         MAIN_DOCUMENT: to_node(main, NO_LOCATION),
         ("HostnameConfig", UNNAMED): to_node({"auto": "stable"}, NO_LOCATION),

@@ -47,17 +47,13 @@ TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV
 
 
 @dataclass(frozen=True, slots=True)
-class TalosctlVerdict:
+class _TalosctlVerdict:
     """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
 
     talosctl_version: str
     patch_index: int = _BASE_INDEX  # of the rejected patch
     cause: str = ""  # empty if the configuration is valid
     may_need_newer_talos: bool = False  # whether a newer talosctl might accept what this one has rejected
-
-    @property
-    def is_rejected(self) -> bool:
-        return bool(self.cause)
 
 
 def validate_with_talosctl(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
@@ -94,11 +90,12 @@ def _validate_patches(successor: Successor, config: ConfigObject, rendering: Ren
     except TalosctlUnavailable as error:
         yield RuleFinding(RuleLevel.UNKNOWN, config, config.spec, str(error))
         return
-    if verdict.is_rejected:
-        rejected_patch = base_patch if verdict.patch_index == _BASE_INDEX else patches[verdict.patch_index]
-        yield _rejection_finding(successor, rendering, rejected_patch, verdict)
-    else:
+    if not verdict.cause:
         yield from _note_older_provider(successor, config, patches, verdict)
+    elif verdict.patch_index == _BASE_INDEX:
+        yield _rejection_finding(successor, rendering, base_patch, verdict)
+    else:
+        yield _rejection_finding(successor, rendering, patches[verdict.patch_index], verdict)
 
 
 def _blanked_text(successor: Successor, patch: Patch) -> str:
@@ -154,7 +151,7 @@ def _build_base(successor: Successor, config: ConfigObject, rendering: RenderedC
 
 def _get_verdict(
     successor: Successor, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> TalosctlVerdict:
+) -> _TalosctlVerdict:
     """Return talosctl's verdict, running it only once for each combination of a base and patches.
 
     `originals` has the text of the base and then of each patch. `blanked_texts` has the same with null for each
@@ -166,22 +163,22 @@ def _get_verdict(
     if key not in cache:
         assert successor.capabilities.get_talosctl
         cache[key] = _ask_talosctl(successor.capabilities.get_talosctl(), base, originals, blanked_texts)
-    verdict: TalosctlVerdict = cache[key]
+    verdict: _TalosctlVerdict = cache[key]
     return verdict
 
 
 def _ask_talosctl(
     talosctl: Talosctl, base: BaseConfig, originals: Sequence[str], blanked_texts: Sequence[str]
-) -> TalosctlVerdict:
+) -> _TalosctlVerdict:
     rejection = find_certain_rejection(talosctl, base, originals, blanked_texts)
     if rejection is None:
-        return TalosctlVerdict(talosctl.version)
+        return _TalosctlVerdict(talosctl.version)
     safe_cause = describe_rejection(rejection.message, talosctl.knows_all_keys, originals)
-    return TalosctlVerdict(talosctl.version, rejection.patch_index, safe_cause, rejection.may_need_newer_talos)
+    return _TalosctlVerdict(talosctl.version, rejection.patch_index, safe_cause, rejection.may_need_newer_talos)
 
 
 def _rejection_finding(
-    successor: Successor, rendering: RenderedConfig, patch: Patch, verdict: TalosctlVerdict
+    successor: Successor, rendering: RenderedConfig, patch: Patch, verdict: _TalosctlVerdict
 ) -> RuleFinding:
     """Turn talosctl's rejection of a patch into a finding. It is an error only if a real machine would fail too."""
     rejection = f"talosctl {verdict.talosctl_version} rejects {patch.name}: {verdict.cause}"
@@ -237,7 +234,7 @@ def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch
 
 
 def _note_older_provider(
-    successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: TalosctlVerdict
+    successor: Successor, config: ConfigObject, patches: Sequence[Patch], verdict: _TalosctlVerdict
 ) -> Iterator[RuleFinding]:
     """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
     provider_version = successor.provider_talos_version

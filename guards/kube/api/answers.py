@@ -3,8 +3,6 @@
 An unexpected response raises `Unreachable`, as no response does, because neither tells anything about the object.
 """
 
-from typing import Any
-
 from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
@@ -136,7 +134,7 @@ def missing_object_name(response: Response) -> str | None:
             return None
 
 
-def require_metadata(obj: Any, action: str, namespace: str) -> dict[str, Any]:
+def require_metadata(obj: object, action: str, namespace: str) -> Object:
     """Return an object's metadata. Raise Unreachable if it has none or belongs to another namespace."""
     metadata = obj.get("metadata") if isinstance(obj, dict) else None
     if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):

@@ -9,7 +9,6 @@ import os
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
 import yaml
@@ -18,6 +17,7 @@ from guards.kube.api import proxies
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.official_client import load_endpoint
 from guards.kube.errors import NotConfigured
+from guards.kube.ports import Object
 from guards.shared.files import read_limited
 
 _MIN_SUGGESTION_SIMILARITY = 0.3  # from 0 to 1: how close a context's name must be to a mistyped one
@@ -82,12 +82,14 @@ def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path
         paths = [Path("~/.kube/config").expanduser()]
     existing_paths = [path for path in paths if path.is_file()]
     if not existing_paths:
-        problem = f"KUBECONFIG={path_list} names no existing file" if path_list else "there is no ~/.kube/config"
+        problem = "there is no ~/.kube/config"
+        if path_list:
+            problem = f"KUBECONFIG={path_list} names no existing file"
         raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
     return existing_paths
 
 
-def _read_kubeconfig(path: Path) -> dict[str, Any]:
+def _read_kubeconfig(path: Path) -> Object:
     try:
         document = yaml.safe_load(read_limited(path).decode())
     except OSError as error:
@@ -102,7 +104,7 @@ def _read_kubeconfig(path: Path) -> dict[str, Any]:
     return document
 
 
-def _namespaces_by_context(documents: list[dict[str, Any]]) -> dict[str, str]:
+def _namespaces_by_context(documents: list[Object]) -> dict[str, str]:
     """Return the namespace of each context by name. For duplicate names, the first file wins."""
     namespaces: dict[str, str] = {}
     for document in documents:
@@ -113,7 +115,7 @@ def _namespaces_by_context(documents: list[dict[str, Any]]) -> dict[str, str]:
     return namespaces
 
 
-def _find_entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[str, Any]:
+def _find_entry(documents: list[Object], kind: str, name: object) -> Object:
     """Return the user or context of this name from the first file that has it. Empty if there is none."""
     for document in documents:
         entries = document.get(f"{kind}s")
@@ -126,7 +128,7 @@ def _find_entry(documents: list[dict[str, Any]], kind: str, name: object) -> Map
     return {}
 
 
-def _impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[str, str], ...]:
+def _impersonation_headers(user: Object, source: str) -> tuple[tuple[str, str], ...]:
     """Return the impersonation headers for a kubeconfig user.
 
     Raise NotConfigured for a field that cannot be sent, because dropping it would act with the real user's permissions.
@@ -138,7 +140,7 @@ def _impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[
     headers = []
     for field, header in (("as", "Impersonate-User"), ("as-uid", "Impersonate-Uid")):
         value = user.get(field)
-        if value is None or value == "":
+        if value in (None, ""):
             continue
         if not _is_printable(value):
             raise _invalid_field_error(source, field, "a printable string")
@@ -147,8 +149,9 @@ def _impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[
     for group in _require_strings(user.get("as-groups") or [], source, "as-groups"):
         headers.append(("Impersonate-Group", group))
     for key, values in extra.items():
-        header = f"Impersonate-Extra-{quote(str(key), safe='')}"
-        headers += [(header, value) for value in _require_strings(values, source, "as-user-extra")]
+        header = f"Impersonate-Extra-{quote(str(key), safe='')}"  # a header's name allows few characters
+        for value in _require_strings(values, source, "as-user-extra"):
+            headers.append((header, value))
 
     if headers and not user.get("as"):
         raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT_STEP}")

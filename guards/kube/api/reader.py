@@ -7,7 +7,7 @@ to detect stale responses.
 
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Generic, NoReturn, TypeVar
 from urllib.parse import urlencode
 
 from guards.kube.access import Kind
@@ -149,7 +149,10 @@ class _ListAttempt(Generic[T]):
             raise Unreachable(f"{self._action}: a page of resourceVersion {version} follows one of {self._version}")
         self._version = int(version)
 
-        for item in _require_items(page, self._action):
+        items = page.get("items")
+        if not isinstance(items, list):
+            raise Unreachable(f"{self._action}: items is {items!r:.60}, expected a list")
+        for item in items:
             self._add_item(item)
         token = page["metadata"].get("continue") or ""
         if not isinstance(token, str):
@@ -171,13 +174,6 @@ def _require_version(page: Object, action: str) -> str:
     if not isinstance(text, str) or not text.isdecimal():
         raise Unreachable(f"{action}: the list has resourceVersion {text!r}, expected a number")
     return text
-
-
-def _require_items(page: Object, action: str) -> list[Any]:
-    items = page.get("items")
-    if not isinstance(items, list):
-        raise Unreachable(f"{action}: items is {items!r:.60}, expected a list")
-    return items
 
 
 class Pager:

@@ -66,7 +66,9 @@ def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLConte
     return context
 
 
-def _pool_classes(endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial) -> dict[str, Any]:
+def _pool_classes(
+    endpoint: Endpoint, on_open: Callable[[socket.socket], None], dial: Dial
+) -> dict[str, type[HTTPConnectionPool]]:
     """Return urllib3 pool classes by URL scheme, whose connections call `dial` and `on_open` for each new socket."""
 
     class EndpointConnection(HTTPConnection):

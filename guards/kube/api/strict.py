@@ -24,7 +24,7 @@ def parse_strict_json(data: bytes) -> Any:
     return document
 
 
-def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, object]]) -> dict[str, object]:
     if not pairs:
         return {}
     members = dict(pairs)

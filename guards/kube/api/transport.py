@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any
 
 from urllib3 import BaseHTTPResponse, Timeout
 from urllib3.exceptions import HTTPError
@@ -48,7 +47,9 @@ def describe_failure_kind(error: KubeError) -> str:
     """Return a few words for an error of a `Transport`, for a message that must not quote a secret URL."""
     if isinstance(error, ConnectionFailed):
         return error.failure_kind
-    return "the response is too large" if isinstance(error, ResponseTooLarge) else "no valid response"
+    if isinstance(error, ResponseTooLarge):
+        return "the response is too large"
+    return "no valid response"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +85,7 @@ class _Request:
     method: str
     url: str
     headers: dict[str, str]
-    body: Any = None
+    body: object = None
 
 
 class Transport:
@@ -97,7 +98,7 @@ class Transport:
         self._pools = create_pool_manager(endpoint, on_open=self._aborter.track_socket, dial=self._aborter.dial)
         weakref.finalize(self, self._aborter.release_socket)  # if `close` is never called; urllib3 does the same
 
-    def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
+    def send(self, method: str, url: str, headers: dict[str, str], body: object = None, *, seconds: float) -> Response:
         """Send one request and return its complete response within `seconds`, regardless of the status."""
         read_seconds = min(self._limits.read_seconds, seconds)
         with self._exchange(_Request(method, url, headers, body), read_seconds, total_seconds=seconds) as response:
@@ -120,7 +121,7 @@ class Transport:
         self._aborter.release_socket()
 
     @contextmanager
-    def _exchange(self, request: _Request, read_seconds: float, total_seconds: float) -> Iterator[Any]:
+    def _exchange(self, request: _Request, read_seconds: float, total_seconds: float) -> Iterator[BaseHTTPResponse]:
         """Send a request and yield its response, then clean up. Raise ConnectionFailed for any network error."""
         timer = self._aborter.start_timer(total_seconds)
         response: BaseHTTPResponse | None = None
@@ -165,7 +166,7 @@ class Transport:
             request.method, request.url, body=text, headers=request.headers, timeout=timeout, **options
         )
 
-    def _read_body(self, response: Any) -> bytes:
+    def _read_body(self, response: BaseHTTPResponse) -> bytes:
         """Read the whole body of a response. Raise ResponseTooLarge as soon as it exceeds the size limit."""
         encoding = response.headers.get("Content-Encoding", "identity")
         if encoding != "identity":

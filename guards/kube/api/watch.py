@@ -22,8 +22,7 @@ MAX_BACKOFF_SECONDS = 30.0
 TIMEOUT_RANGE_SECONDS = (300, 600)  # a watch's timeout is random, so that the watches do not all restart at once
 MIN_WATCH_SECONDS = 5.0  # a shorter watch counts as failed, which avoids a tight loop if the server disconnects at once
 MAX_LINE_BYTES = 4096  # the rest is dropped: only BOOKMARK events are parsed, and they are shorter
-COALESCE_SECONDS = 0.2
-"""The seconds after a first watch event during which further events are batched with it."""
+COALESCE_SECONDS = 0.2  # after a first watch event, further ones within this time are batched with it
 
 WatchOpener = Callable[[int | None, int], AbstractContextManager[tuple[Response, Iterator[bytes]]]]
 """A function that starts a watch from a resourceVersion (None for any) for a number of seconds."""

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -57,8 +56,7 @@ def read_history(workflow: Object) -> History:
             events.append(event)
             if isinstance(event, EventsDropped):
                 missing.append(f"{step}: {event.count} {event.of} events were dropped")
-    distinct_notes = tuple(dict.fromkeys(missing))
-    return History(tuple(events), missing_part_messages=distinct_notes)
+    return History(tuple(events), missing_part_messages=tuple(dict.fromkeys(missing)))
 
 
 def _read_legacy_history(workflow: Object) -> History:
@@ -74,8 +72,12 @@ def count_replaced_machines(workflow: Object) -> int | None:
     Each step and the exit handler record the running total. Any of those may be lost, so the highest one is used.
     Earlier releases recorded too low a total, so their replacements are also counted from the steps' stored logs.
     """
-    outputs = (get_output(node, "replaced") for node in list_argo_nodes(workflow))
-    totals = [int(value) for value in outputs if value.isdecimal()]
+    totals = []
+    for node in list_argo_nodes(workflow):
+        total = get_output(node, "replaced")
+        if total.isdecimal():
+            totals.append(int(total))
+
     if end_events := _end_events(workflow):
         totals += [end.replaced for end in end_events if end.replaced is not None]
     else:
@@ -92,8 +94,12 @@ def count_updated_machines(workflow: Object) -> int:
 
 def _end_events(workflow: Object) -> list[Ended]:
     """Return each pod's `end` event. Empty if the image or the WorkflowTemplate is from an earlier release."""
-    end_events = (read_end_event(pod) for _, pod in iter_step_pods(workflow))
-    return [end for end in end_events if end is not None]
+    end_events = []
+    for _, pod in iter_step_pods(workflow):
+        end = read_end_event(pod)
+        if end is not None:
+            end_events.append(end)
+    return end_events
 
 
 def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
@@ -148,11 +154,15 @@ def read_log_lines(workflow: Object) -> Iterator[LogLine]:
 
 def _split_timestamp(stored_line: str, created_at: datetime) -> tuple[datetime | None, str]:
     """Split a stored line into its time and its text. The time is None if the line has no valid timestamp."""
-    if match := _TIMESTAMPED_LINE.fullmatch(stored_line):
-        *time_fields, text = match.groups()
-        month, day, hour, minute, second = map(int, time_fields)
-        # Use the year closest to the Workflow's creation: for a run from December, January is in the next year.
-        year = created_at.year + round((created_at.month - month) / 12)
-        with suppress(ValueError):
-            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), text
-    return None, stored_line
+    match = _TIMESTAMPED_LINE.fullmatch(stored_line)
+    if match is None:
+        return None, stored_line
+
+    *time_fields, text = match.groups()
+    month, day, hour, minute, second = map(int, time_fields)
+    # Use the year closest to the Workflow's creation: for a run from December, January is in the next year.
+    year = created_at.year + round((created_at.month - month) / 12)
+    try:
+        return datetime(year, month, day, hour, minute, second, tzinfo=UTC), text
+    except ValueError:
+        return None, stored_line

@@ -65,7 +65,11 @@ def read_hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
             continue
 
         names = hook_names_in_call(call)
-        outputs = {name: get_output(group, name) for name in names}
+        results = {}
+        for name in names:
+            output = get_output(group, name)
+            if len(output.encode()) <= MAX_HOOK_RESULT_BYTES:
+                results[name] = output
         failure, remedies = _describe_hook_failure(nodes, group_id, hook_phase)
         round_node = nodes.get(get_str(group, "boundaryID"), {})
         yield HookRun(
@@ -74,7 +78,7 @@ def read_hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
             hook_names=names,
             failure_message=failure,
             remedies=remedies,
-            results=_drop_oversized(outputs),
+            results=results,
             machine_name=inputs.get("machine", ""),
             successor_name=inputs.get("successor", ""),
         )
@@ -85,13 +89,9 @@ def read_round_number(node: Object) -> int:
     return int(value) if value.isdecimal() else 0
 
 
-def _drop_oversized(outputs: dict[str, str]) -> dict[str, str]:
-    return {name: text for name, text in outputs.items() if len(text.encode()) <= MAX_HOOK_RESULT_BYTES}
-
-
 class _FailedHook(NamedTuple):
     title: str  # the phase and the name, such as `afterMachine hook purge`
-    node: Object  # the Argo node of the hook's last failed pod, or the hook's own node if it had no pod
+    node: Object  # see `_last_attempt`
 
 
 def _iter_hook_groups(nodes: Object) -> Iterator[tuple[str, Phase]]:
@@ -151,13 +151,19 @@ def _find_failed_hook(nodes: Object, group_id: str, hook_phase: Phase) -> _Faile
     if hook_node is None:
         return None
 
+    hook_name = get_str(hook_node, "name").rpartition(".")[2]
+    return _FailedHook(title=f"{hook_phase} hook {hook_name}", node=_last_attempt(hook_node, descendants))
+
+
+def _last_attempt(hook_node: Object, nodes: list[Object]) -> Object:
+    """Return the Argo node of the hook's last failed pod, or else of its last pod, or else the hook's own node."""
     hook_path = get_str(hook_node, "name")
-    hook_subtree = (node for node in descendants if get_str(node, "name").startswith(hook_path))
-    pods = [node for node in hook_subtree if node["type"] == "Pod"]
+    pods = []
+    for node in nodes:
+        if get_str(node, "name").startswith(hook_path) and node["type"] == "Pod":
+            pods.append(node)
     failed_pods = [pod for pod in pods if get_str(pod, "phase") in FAILED_PHASES]
-    last_attempt = max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook_node)
-    hook_name = hook_path.rpartition(".")[2]
-    return _FailedHook(title=f"{hook_phase} hook {hook_name}", node=last_attempt)
+    return max(failed_pods or pods, key=lambda pod: get_str(pod, "startedAt"), default=hook_node)
 
 
 def _is_failed_hook_of(node: Object, group_id: str) -> bool:
@@ -176,10 +182,13 @@ def describe_unscheduled_hook(workflow: Object, nodes: Object, now: datetime) ->
     spec = get_dict(workflow, "status", "storedWorkflowTemplateSpec")
     templates = {get_str(template, "name"): template for template in get_list(spec, "templates")}
     for node in nodes.values():
-        if not is_hook(node) or get_str(node, "hostNodeName"):
+        if not _is_hook(node) or get_str(node, "hostNodeName"):
             continue
 
-        template = _hook_template(node, spec, templates)
+        if is_in_template_ref(node):  # such a hook gets its timeout from the spec's defaults
+            template = get_dict(spec, "templateDefaults")
+        else:
+            template = templates.get(node["templateName"], {})
         timeout_seconds = str(template.get("activeDeadlineSeconds"))
         name_match = _HOOK_NODE_NAME.search(get_str(node, "name"))
         if not name_match or not timeout_seconds.isdecimal():
@@ -192,16 +201,9 @@ def describe_unscheduled_hook(workflow: Object, nodes: Object, now: datetime) ->
     return ""
 
 
-def is_hook(node: Object) -> bool:
-    return get_str(node, "templateName").startswith(HOOK_TEMPLATE_PREFIX) or is_in_template_ref(node)
-
-
 def is_failed_hook(node: Object) -> bool:
-    return is_hook(node) and get_str(node, "phase") in FAILED_PHASES
+    return _is_hook(node) and get_str(node, "phase") in FAILED_PHASES
 
 
-def _hook_template(node: Object, spec: Object, templates: dict[str, Object]) -> Object:
-    """Return the template that sets a hook's timeout. A `templateRef` hook gets it from the spec's defaults."""
-    if is_in_template_ref(node):
-        return get_dict(spec, "templateDefaults")
-    return templates.get(node["templateName"], {})
+def _is_hook(node: Object) -> bool:
+    return get_str(node, "templateName").startswith(HOOK_TEMPLATE_PREFIX) or is_in_template_ref(node)

@@ -18,7 +18,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import cache
-from typing import Any, NamedTuple, get_args
+from typing import NamedTuple, get_args
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -99,6 +99,13 @@ def own_template_name(node: Object) -> str:
     return "" if is_in_template_ref(node) else get_str(node, "templateName")
 
 
+def iter_template_nodes(nodes: Object, template: str, node_type: str) -> Iterator[Object]:
+    """Yield the Argo nodes of this type that run one of this project's templates. `nodes` has all nodes by ID."""
+    for node in nodes.values():
+        if own_template_name(node) == template and get_str(node, "type") == node_type:
+            yield node
+
+
 def descendant_prefix(node: Object) -> str:
     """Return how the names of all nodes below this one start. Argo names a child `PARENT[INDEX].STEP`."""
     return get_str(node, "name") + "["
@@ -123,8 +130,11 @@ def _find_parameter(node: Object, section: str, name: str) -> str:
 
 def find_queue_nodes(nodes: Iterable[Object]) -> list[Object]:
     """Return the Argo nodes that wait for the `maxConcurrentClusters` semaphore. A run in watch mode skips them."""
-    candidates = (node for node in nodes if get_str(node, "templateName") in QUEUE_TEMPLATES)
-    return [node for node in candidates if get_str(node, "type") == "Steps"]
+    queue_nodes = []
+    for node in nodes:
+        if get_str(node, "templateName") in QUEUE_TEMPLATES and get_str(node, "type") == "Steps":
+            queue_nodes.append(node)
+    return queue_nodes
 
 
 def count_attempts(workflow: Object, steps: Iterable[str]) -> int:
@@ -184,10 +194,13 @@ def read_node_events(node: Object) -> list[Event]:
 def read_end_event(node: Object) -> Ended | None:
     """Return the `end` event, with the exit code and status message, from an Argo node's `events` output, or None."""
     last_row = _load_json_rows(node)[-1:]  # no event follows the end, so the others need not be decoded
-    return next((event for event in _decode_events(last_row) if isinstance(event, Ended)), None)
+    for event in _decode_events(last_row):
+        if isinstance(event, Ended):
+            return event
+    return None
 
 
-def _load_json_rows(node: Object) -> list[Any]:
+def _load_json_rows(node: Object) -> list[Object]:
     """Return the JSON objects in the node's `events` output. Empty if the output is missing or invalid."""
     try:
         rows = json.loads(get_output(node, EVENTS_OUTPUT) or "[]")
@@ -198,21 +211,28 @@ def _load_json_rows(node: Object) -> list[Any]:
     return []
 
 
-def _decode_events(rows: list[Any]) -> list[Event]:
+def _decode_events(rows: list[Object]) -> list[Event]:
     """Convert JSON objects to events, skipping unknown types. If any known event is invalid, return none."""
-    known_rows = [row for row in rows if str(row.get("type")) in _EVENT_CLASSES]
-    try:
-        events = [_event_validator(row["type"]).validate_python(row) for row in known_rows]
-    except ValidationError:
-        return []
-    if any(_lacks_time_zone(event) for event in events):
-        return []
+    events = []
+    for row in rows:
+        if str(row.get("type")) not in _EVENT_CLASSES:
+            continue
+        try:
+            event = _event_validator(row["type"]).validate_python(row)
+        except ValidationError:
+            return []
+        if _lacks_time_zone(event):
+            return []
+        events.append(event)
     return events
 
 
 def _lacks_time_zone(event: Event) -> bool:
-    times = (getattr(event, name, None) for name in _TIME_FIELDS)
-    return any(isinstance(time, datetime) and time.tzinfo is None for time in times)
+    for name in _TIME_FIELDS:
+        time = getattr(event, name, None)
+        if isinstance(time, datetime) and time.tzinfo is None:
+            return True
+    return False
 
 
 @cache

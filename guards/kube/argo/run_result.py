@@ -27,6 +27,7 @@ from guards.kube.argo.nodes import (
     STEP_NAMES,
     find_queue_nodes,
     get_output,
+    iter_template_nodes,
     list_argo_nodes,
     nodes_by_id,
     own_template_name,
@@ -128,22 +129,22 @@ def find_queue_failure(workflow: Object) -> Result | None:
 
 def _find_trial_failure(workflow: Object) -> Result | None:
     """Return the result of a run that failed while trying whether its hooks' pods can start, or None."""
-    nodes = list_argo_nodes(workflow)
-    trial_groups = [node for node in nodes if get_str(node, "templateName") == TRIALS_TEMPLATE]
-    failed_groups = [node for node in trial_groups if get_str(node, "phase") in FAILED_PHASES]
+    nodes = nodes_by_id(workflow)
+    failed_groups = []
+    for node in nodes.values():
+        if own_template_name(node) == TRIALS_TEMPLATE and get_str(node, "phase") in FAILED_PHASES:
+            failed_groups.append(node)
     if not failed_groups:
         return None
 
-    verdict_nodes = (node for node in nodes if get_str(node, "templateName") == VERDICT_TEMPLATE)
-    verdict_pods = sort_by_start_time(node for node in verdict_nodes if get_str(node, "type") == "Pod")
+    verdict_pods = sort_by_start_time(iter_template_nodes(nodes, VERDICT_TEMPLATE, "Pod"))
     if get_str(workflow, "spec", "shutdown"):
         return _stop_result("the run was stopped before its first permit", _RESUBMIT_REMEDY)
 
     last_pod = verdict_pods[-1] if verdict_pods else None
     message = get_str(last_pod or failed_groups[0], "message")
-    if result := parse_failure_message(message, last_pod):
-        return result
-    return Result(Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}")
+    cause = f"the trials ended without a verdict: {message or 'no message'}"
+    return parse_failure_message(message, last_pod) or Result(Exit.BUG, cause)
 
 
 def _result_of_all_steps(workflow: Object, parameters: Parameters) -> Result | None:
@@ -157,13 +158,9 @@ def _result_of_all_steps(workflow: Object, parameters: Parameters) -> Result | N
 def _result_of_built_in_steps(workflow: Object, parameters: Parameters) -> Result | None:
     """Return the result according to the run's built-in steps, or None while any of them is unfinished."""
     steps = read_steps(workflow)
-    if failed_step := next((step for step in steps if step.phase in FAILED_PHASES), None):
-        result = _step_failure(failed_step)
-        was_stopped = bool(get_str(workflow, "spec", "shutdown"))
-        has_own_cause = result.exit not in (Exit.INTERRUPTED, Exit.BUG)
-        if failed_step.name == WAIT_STEP and was_stopped and not has_own_cause:
-            return _stopped_while_waiting(parameters)
-        return result
+    for step in steps:
+        if step.phase in FAILED_PHASES:
+            return _step_failure(workflow, parameters, step)
 
     if not steps or any(step.phase not in _SUCCESSFUL_PHASES for step in steps):
         return None
@@ -206,9 +203,14 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
     return _stop_result(cause, suggest_rerun(command))
 
 
-def _step_failure(step: StepResult) -> Result:
+def _step_failure(workflow: Object, parameters: Parameters, step: StepResult) -> Result:
     cause = f"{step.name} ended as {step.phase}: {step.argo_message or 'without a message'}"
-    return parse_failure_message(step.argo_message, step.argo_node) or Result(Exit.BUG, cause)
+    result = parse_failure_message(step.argo_message, step.argo_node) or Result(Exit.BUG, cause)
+    was_stopped = bool(get_str(workflow, "spec", "shutdown"))
+    has_own_cause = result.exit not in (Exit.INTERRUPTED, Exit.BUG)
+    if step.name == WAIT_STEP and was_stopped and not has_own_cause:
+        return _stopped_while_waiting(parameters)
+    return result
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
@@ -246,14 +248,10 @@ def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
     entrypoints = (node for node in nodes.values() if get_str(node, "name") == workflow_name)
     entrypoint: Object = next(entrypoints, {})
     phase = get_str(entrypoint, "phase")
-    has_started_last_step = any(_is_last_step(node) for node in nodes.values())
+    has_started_last_step = any(iter_template_nodes(nodes, ENDING_TEMPLATE, "Steps"))
     if phase in FAILED_PHASES:
         return False
     return phase == "Succeeded" or has_started_last_step
-
-
-def _is_last_step(node: Object) -> bool:
-    return own_template_name(node) == ENDING_TEMPLATE and get_str(node, "type") == "Steps"
 
 
 def _is_added_step(node: Object) -> bool:
@@ -295,12 +293,13 @@ def deleted_run_result(namespace: str, name: str) -> Result:
 def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
-    hook_runs = [hook_run for hook_run in read_hook_runs(nodes) if hook_run.phase is Phase.AFTER_ROLLOUT]
-    failures = [hook_run.failure_message for hook_run in hook_runs if hook_run.failure_message]
+    failures = []
+    for hook_run in read_hook_runs(nodes):
+        if hook_run.phase is Phase.AFTER_ROLLOUT and hook_run.failure_message:
+            failures.append(hook_run.failure_message)
 
     # The `conclude` step computes the input of these hooks, so they cannot start if it has failed.
-    conclude_nodes = (node for node in nodes.values() if own_template_name(node) == CONCLUDE_STEP)
-    conclude_steps = (node for node in conclude_nodes if get_str(node, "type") == "Retry")
+    conclude_steps = iter_template_nodes(nodes, CONCLUDE_STEP, "Retry")
     if any(get_str(step, "phase") in FAILED_PHASES for step in conclude_steps):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:

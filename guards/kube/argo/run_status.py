@@ -51,7 +51,10 @@ def finished_reason(workflow: Object, uid: str) -> str:
     if get_str(workflow, "metadata", "uid") != uid or phase not in FAILED_PHASES:
         return ""
     message = printable(get_str(workflow, "status", "message"), _MAX_MESSAGE_CHARS)
-    return f"Argo has ended this Workflow as {phase}" + (f": {message}" if message else "")
+    reason = f"Argo has ended this Workflow as {phase}"
+    if message:
+        reason += f": {message}"
+    return reason
 
 
 def not_rolling_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:

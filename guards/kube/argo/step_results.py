@@ -53,9 +53,7 @@ def _outlasts_preflight(earlier: StepResult, preflight: StepResult) -> bool:
     A preflight normally starts the run afresh. The workers' preflight keeps the results of the control plane's part,
     except for that part's own preflight, which is kept only if it failed.
     """
-    if not _is_workers_step(preflight):
-        return False
-    if _is_workers_step(earlier):
+    if not _is_workers_step(preflight) or _is_workers_step(earlier):
         return False
     if earlier.name == "preflight":
         return earlier.phase in FAILED_PHASES
@@ -74,11 +72,12 @@ def was_retried(workflow: Object, step: str) -> bool:
 
 def read_retried_step(retry: Object, nodes: Object) -> StepResult:
     """Return the step that has this Retry node. `nodes` are the Workflow's Argo nodes by ID."""
-    child_ids = retry.get("children") or ()
-    children = [nodes[child_id] for child_id in child_ids if child_id in nodes]
     name = get_str(retry, "templateName")
-    attempt_nodes = [child for child in children if get_str(child, "templateName") == name]
-    return _build_step(name, [retry, *attempt_nodes])
+    attempts = []
+    for child_id in retry.get("children") or ():
+        if child_id in nodes and get_str(nodes[child_id], "templateName") == name:
+            attempts.append(nodes[child_id])
+    return _build_step(name, [retry, *attempts])
 
 
 def _build_step(name: str, nodes: list[Object]) -> StepResult:

@@ -66,7 +66,9 @@ class Suspension:
 
 def is_active_suspend_node(node: Object) -> bool:
     """Return whether this Argo node is a running Suspend node that waits for an approval or a maintenance window."""
-    return _is_suspend_node(node) and get_str(node, "phase") == "Running"
+    if get_str(node, "type") != "Suspend" or get_str(node, "templateName") not in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE):
+        return False
+    return get_str(node, "phase") == "Running"
 
 
 def find_active_suspension(workflow: Object) -> Suspension | None:
@@ -166,8 +168,10 @@ def _read_cancelled_requests(workflow: Object) -> set[str]:
     The IDs come from the outputs of the step's attempts. `argo retry` can delete an attempt, so the latest ID is also
     read from the Workflow's global outputs.
     """
-    attempts = (node for node in list_argo_nodes(workflow) if get_str(node, "templateName") == WAIT_STEP)
-    request_ids = {get_output(attempt, RELEASED_OUTPUT) for attempt in attempts}
+    request_ids = set()
+    for node in list_argo_nodes(workflow):
+        if get_str(node, "templateName") == WAIT_STEP:
+            request_ids.add(get_output(node, RELEASED_OUTPUT))
     request_ids.add(get_output(get_dict(workflow, "status"), RELEASED_OUTPUT))
     request_ids.discard("")  # the output is empty if nothing was cancelled
     return request_ids
@@ -176,10 +180,6 @@ def _read_cancelled_requests(workflow: Object) -> set[str]:
 def _is_waiting_group(node: Object) -> bool:
     """Return whether this Argo node groups a `wait` step with its Suspend node, if it has one."""
     return get_str(node, "type") == "Steps" and get_str(node, "templateName") == WAITING_TEMPLATE
-
-
-def _is_suspend_node(node: Object) -> bool:
-    return get_str(node, "type") == "Suspend" and get_str(node, "templateName") in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE)
 
 
 def _is_approval(node: Object) -> bool:

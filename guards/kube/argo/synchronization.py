@@ -71,7 +71,9 @@ class QueuePeriod:
     ended_at: datetime | None  # None while the run is still waiting
 
     def __str__(self) -> str:
-        waited = f"waited {format_duration(self.ended_at - self.started_at)}" if self.ended_at else "is waiting"
+        waited = "is waiting"
+        if self.ended_at:
+            waited = f"waited {format_duration(self.ended_at - self.started_at)}"
         return f"{waited} for a slot: other clusters use all of {SEMAPHORE_KEY}"
 
 
@@ -96,8 +98,9 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
 def _left_queue_at(node: Object, nodes: Iterable[Object]) -> datetime | None:
     prefix = descendant_prefix(node)
     children = sort_by_start_time(child for child in nodes if get_str(child, "name").startswith(prefix))
-    # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
-    return get_time(children[0], "startedAt") if children else get_time(node, "finishedAt")
+    if not children:  # the run is still in the queue, or was stopped there
+        return get_time(node, "finishedAt")
+    return get_time(children[0], "startedAt")  # the first child starts when the run gets its slot
 
 
 def in_queue_since(workflow: Object) -> datetime | None:

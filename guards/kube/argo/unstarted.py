@@ -106,7 +106,9 @@ def _may_not_have_started(node: Object) -> bool:
 
 
 def _parse_event(event: Object) -> _Event:
-    pod = get_str(event, "regarding", "name") if get_str(event, "regarding", "kind") == "Pod" else ""
+    pod = ""
+    if get_str(event, "regarding", "kind") == "Pod":
+        pod = get_str(event, "regarding", "name")
     return _Event(
         pod=pod,
         container=get_str(event, "regarding", "fieldPath"),
@@ -117,14 +119,16 @@ def _parse_event(event: Object) -> _Event:
 
 def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
     """Yield a pod's warnings, except those that it has overcome, such as FailedScheduling once it is scheduled."""
-    started_containers = {event.container for event in events if event.reason == "Started"}
-    pulled_containers = {event.container for event in events if event.reason == "Pulled"}
-    is_scheduled = any(event.reason == "Scheduled" for event in events)
+    containers_by_reason: dict[str, set[str]] = {}
+    for event in events:
+        containers_by_reason.setdefault(event.reason, set()).add(event.container)
+    started_containers = containers_by_reason.get("Started", set())
+    pulled_containers = containers_by_reason.get("Pulled", set())
     has_container_events = any(event.container for event in events)
 
     for event in events:
         if event.reason == "FailedScheduling":
-            is_resolved = is_scheduled
+            is_resolved = "Scheduled" in containers_by_reason
         elif event.reason in _POD_FAILURES:
             is_resolved = has_container_events  # the kubelet turns to containers only after volumes and sandbox
         elif event.reason in _CONTAINER_FAILURES:

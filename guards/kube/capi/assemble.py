@@ -193,9 +193,9 @@ def _build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects,
     infrastructure = state.infrastructure
     remediating = []
     if adapter.remediates_itself:
-        remediating = [
-            machine.name for machine in objects.machines if _is_remediation_requested(machine, control_plane)
-        ]
+        for machine in objects.machines:
+            if _is_remediation_requested(machine, control_plane):
+                remediating.append(machine.name)
     return replace(
         _build_base_pool(control_plane, Scope.CONTROL_PLANE),
         unknown_state_reasons=(*objects.unknown_template_reasons, *assessment.unknown),

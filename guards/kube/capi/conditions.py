@@ -145,16 +145,19 @@ def control_plane_blocked_reason(control_plane: Object) -> str:
     """Return why a TalosControlPlane cannot create or remove a Machine."""
     created = get_condition(control_plane, ("status", "conditions"), "MachinesCreated")
     resized = get_condition(control_plane, ("status", "conditions"), "Resized")
-    cause = _without_scaling_summary(resized.message) if resized.status is Ready.FALSE else ""
-    return _creation_failure(created) or cause
+    failure = _creation_failure(created)
+    if failure or resized.status is not Ready.FALSE:
+        return failure
+    return _without_scaling_summary(resized.message)
 
 
 def _creation_failure(created: Condition) -> str:
     """Return the cause in a MachinesCreated condition, or "" unless the condition is False."""
     if created.status is not Ready.FALSE:
         return ""
-    quotes_configuration = created.reason.startswith("Bootstrap")
-    message = redact_config(created.message) if quotes_configuration else created.message
+    message = created.message
+    if created.reason.startswith("Bootstrap"):  # it may quote the machine configuration
+        message = redact_config(message)
     return flatten_message(f"{created.reason}: {message}".strip(": "))
 
 

@@ -48,7 +48,10 @@ class ControlPlaneReader:
 
         Return None if there is no control plane of a supported kind.
         """
-        if not reference or not registry.adapters_for_kind(reference.kind):
+        if not reference:
+            return None
+        adapters = registry.adapters_for_kind(reference.kind)
+        if not adapters:
             return None
 
         def read_with(adapter: Adapter) -> rows.ParsedPool | None:
@@ -56,7 +59,6 @@ class ControlPlaneReader:
                 adapter.kind, lambda: self._get_control_plane(adapter, reference.name, parameters)
             )
 
-        adapters = registry.adapters_for_kind(reference.kind)
         last_used_first = sorted(adapters, key=lambda adapter: adapter is not self.adapter)
         row = request_first_served(last_used_first, read_with)
         self.adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
@@ -113,7 +115,9 @@ def read_machine_events(
     """
     names_by_uid_and_reason = {}
     for machine in machines:
-        reason = adapter.explaining_event(machine.control_plane_machine) if machine.control_plane_machine else ""
+        if not machine.control_plane_machine:
+            continue
+        reason = adapter.explaining_event(machine.control_plane_machine)
         if reason:
             names_by_uid_and_reason[machine.uid, reason] = machine.name
     if not names_by_uid_and_reason:
@@ -246,20 +250,19 @@ def read_origins(
     if not adapter.compares_origins:
         return MachineOrigins()
 
-    members = [machine for machine in machines if machine.is_control_plane and machine.deleting_since is None]
-
     # The reference without a name checks that the kind of future machines can be read too.
     template = control_plane.control_plane_state.infrastructure
-    future_machine = replace(template, kind=template.kind.removesuffix("Template"), name="")
-    references = [member.infrastructure_ref for member in members]
-    source_templates, unknown_reasons = reader.find_source_templates([future_machine, *references])
+    references = [replace(template, kind=template.kind.removesuffix("Template"), name="")]
+    config_keys = {}  # the cache asks for each object's key in the result, by name; a config's key is its name
+    for machine in machines:
+        if machine.is_control_plane and machine.deleting_since is None:
+            references.append(machine.infrastructure_ref)
+            if machine.bootstrap_config_name:
+                config_keys[machine.bootstrap_config_name] = machine.bootstrap_config_name
 
-    # The cache asks for each object's name and its key in the result. A config's key is its name.
-    names = [member.bootstrap_config_name for member in members if member.bootstrap_config_name]
+    source_templates, unknown_reasons = reader.find_source_templates(references)
     try:
-        config_hashes = reader.cache.list_or_fetch(
-            adapter.bootstrap, rows.parse_talos_config, {name: name for name in names}
-        )
+        config_hashes = reader.cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, config_keys)
     except NotServed as error:
         oldest_adapter = registry.adapters_for_kind(adapter.kind.name)[-1]
         if adapter is oldest_adapter:

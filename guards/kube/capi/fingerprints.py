@@ -38,7 +38,7 @@ class Fingerprints:
     empty_paths: frozenset[str] = field(default=frozenset(), compare=False)  # the fields that are present but empty
 
 
-def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
+def talos_fingerprints(spec: Mapping[str, object]) -> Fingerprints:
     """Hash each top-level field of a TalosConfigSpec, and record which fields are present but empty."""
     hashes = {}
     empty_paths: set[str] = set()
@@ -67,35 +67,39 @@ def kubeadm_config_hash(config: dict[str, Any]) -> str:
     return hash_json(_without_empty_fields(spec))
 
 
-def _normalize_field(name: str, value: Any) -> Any:
+def _normalize_field(name: str, value: object) -> object:
     if name == "configPatches":
         return _normalize_patches(value)
     return _without_empty_fields(value)
 
 
-def hash_json(value: Any) -> str:
+def hash_json(value: object) -> str:
     return hashlib.sha256(_canonical_json(value).encode()).hexdigest()[:_HASH_CHARS]
 
 
-def _canonical_json(value: Any) -> str:
+def _canonical_json(value: object) -> str:
     return json.dumps(value, sort_keys=True)
 
 
-def _is_empty(value: Any) -> bool:
+def _is_empty(value: object) -> bool:
     return value is None or (isinstance(value, str | list | dict) and not value)
 
 
 def _without_empty_fields(value: Any) -> Any:
     """Return the value without empty fields, which Go's typed structs treat as absent. Empty list elements are kept."""
     if isinstance(value, dict):
-        fields = {key: _without_empty_fields(entry) for key, entry in value.items()}
-        return {key: entry for key, entry in fields.items() if not _is_empty(entry)}
+        fields = {}
+        for key, entry in value.items():
+            kept = _without_empty_fields(entry)
+            if not _is_empty(kept):
+                fields[key] = kept
+        return fields
     if isinstance(value, list):
         return [_without_empty_fields(entry) for entry in value]
     return value
 
 
-def _normalize_patches(value: Any) -> Any:
+def _normalize_patches(value: object) -> object:
     """Normalize a list of JSON patches for comparison.
 
     An empty `op` or `path` counts as absent, as in the provider's Go struct. The raw JSON in `value` keeps "", [], {}.
@@ -105,14 +109,14 @@ def _normalize_patches(value: Any) -> Any:
     return [_normalize_patch(patch) for patch in value]
 
 
-def _normalize_patch(patch: Any) -> Any:
+def _normalize_patch(patch: object) -> object:
     if not isinstance(patch, dict):
         return patch
     # An absent `value` equals null, because the provider's Go struct stores both as no bytes.
     return [_without_empty_fields(patch), _canonical_json(patch.get("value"))]
 
 
-def _empty_paths(value: Any, path: str) -> Iterator[str]:
+def _empty_paths(value: object, path: str) -> Iterator[str]:
     """Yield the paths of the empty values that the provider distinguishes from absent ones.
 
     These are all empty lists, and the empty objects under `imageFactory`, which are pointers in its Go struct.
@@ -127,11 +131,12 @@ def _empty_paths(value: Any, path: str) -> Iterator[str]:
 
 def talos_config_differences(actual: Fingerprints, desired: Fingerprints) -> list[str]:
     """Describe each field that differs, as in `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`."""
-    return [
-        f"controlPlaneConfig.{name} {_short_hash(actual, name)}, wanted {_short_hash(desired, name)}"
-        for name in sorted({*actual.hash_by_field, *desired.hash_by_field})
-        if actual.hash_by_field.get(name) != desired.hash_by_field.get(name)
-    ]
+    differences = []
+    for name in sorted({*actual.hash_by_field, *desired.hash_by_field}):
+        if actual.hash_by_field.get(name) != desired.hash_by_field.get(name):
+            hashes = f"{_short_hash(actual, name)}, wanted {_short_hash(desired, name)}"
+            differences.append(f"controlPlaneConfig.{name} {hashes}")
+    return differences
 
 
 def _short_hash(fingerprints: Fingerprints, name: str) -> str:

@@ -68,13 +68,16 @@ def _unhealthy_timeouts(health_check: Object, version: str) -> Iterator[timedelt
 def _startup_timeout(health_check: Object, version: str) -> timedelta | None:
     """Return a MachineHealthCheck's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
-        configured = get_duration(health_check, "spec", "checks", "nodeStartupTimeoutSeconds")
-        timeout = DEFAULT_STARTUP_TIMEOUT if configured is None else configured
-    else:
-        path = ("spec", "nodeStartupTimeout")
-        duration = get_str(health_check, *path)
-        timeout = parse_go_duration(health_check, duration, path) if duration else DEFAULT_STARTUP_TIMEOUT
-    return timeout or None
+        timeout = get_duration(health_check, "spec", "checks", "nodeStartupTimeoutSeconds")
+        if timeout is None:
+            return DEFAULT_STARTUP_TIMEOUT
+        return timeout or None
+
+    path = ("spec", "nodeStartupTimeout")
+    duration = get_str(health_check, *path)
+    if not duration:
+        return DEFAULT_STARTUP_TIMEOUT
+    return parse_go_duration(health_check, duration, path) or None
 
 
 def parse_go_duration(item: Object, duration: str, path: tuple[str, ...]) -> timedelta:

@@ -211,8 +211,9 @@ def _provider_reason_and_message(machine: Object, version: str, *condition_types
     message = mirrored.message or _summary_entry(machine, version, condition_types[0])
     if _FLAG_IS_FALSE.fullmatch(message):
         message = ""
-    reason = "" if mirrored.reason in _UNINFORMATIVE_REASONS else mirrored.reason
-    return reason, message
+    if mirrored.reason in _UNINFORMATIVE_REASONS:
+        return "", message
+    return mirrored.reason, message
 
 
 def _summary_entry(machine: Object, version: str, condition_type: str) -> str:

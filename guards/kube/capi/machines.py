@@ -92,7 +92,7 @@ class ParsedMachine(MachineFacts):
 
 
 def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> ParsedMachine:
-    """Parse a Machine object into a ParsedMachine.
+    """Parse a Machine.
 
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.

@@ -16,13 +16,6 @@ from guards.parameters import Parameters
 from guards.shared.naming import PAUSED_ANNOTATION
 
 
-def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
-    """Return the pool's API object. Raises KubeError."""
-    if adapters := registry.adapters_for_kind(pool.kind):
-        return request_first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
-    return cluster.get(MACHINE_DEPLOYMENT, namespace, pool.name)
-
-
 def recheck_before_remediation(
     cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool
 ) -> str | None:
@@ -33,7 +26,7 @@ def recheck_before_remediation(
     namespace = parameters.cluster_namespace
     cluster_item = cluster.get(CLUSTER, namespace, parameters.cluster_name)
     cluster_facts = parse_cluster(cluster_item, cluster.served_version(CLUSTER))
-    pool_item = get_pool(cluster, namespace, pool)
+    pool_item = _get_pool(cluster, namespace, pool)
     machine_item = cluster.get(MACHINE, namespace, machine.name)
 
     if cluster_facts.hold_annotation is not None:
@@ -47,3 +40,9 @@ def recheck_before_remediation(
     if revision != (machine.uid, machine.resource_version):
         return f"Machine {machine.name} has changed since the last poll"
     return None
+
+
+def _get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
+    if adapters := registry.adapters_for_kind(pool.kind):
+        return request_first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
+    return cluster.get(MACHINE_DEPLOYMENT, namespace, pool.name)

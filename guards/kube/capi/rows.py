@@ -179,11 +179,15 @@ def status_path(version: str) -> tuple[str, ...]:
 
 
 def deployment_strategy_path(version: str) -> tuple[str, ...]:
-    return ("spec", "rollout", "strategy") if version == "v1beta2" else ("spec", "strategy")
+    if version == "v1beta2":
+        return ("spec", "rollout", "strategy")
+    return ("spec", "strategy")
 
 
 def rollout_after_path(version: str) -> tuple[str, ...]:
-    return ("spec", "rollout", "after") if version == "v1beta2" else ("spec", "rolloutAfter")
+    if version == "v1beta2":
+        return ("spec", "rollout", "after")
+    return ("spec", "rolloutAfter")
 
 
 def _deletion_order_path(version: str) -> tuple[str, ...]:

@@ -6,12 +6,12 @@ are Cluster API's own: annotations that hold the deletion until their owner remo
 """
 
 import re
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from guards.core.model import Teardown
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.health_checks import parse_go_duration
-from guards.kube.capi.templates import parse_reference
+from guards.kube.capi.templates import MACHINE_SPEC_PATH, parse_reference
 from guards.kube.fields import get_duration, get_metadata_map, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.values import Ready
@@ -26,26 +26,20 @@ _STAGES = ("waitForPreDrainHook", "nodeDrain", "waitForNodeVolumeDetach", "waitF
 _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*)*")
 """A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
 
-MACHINE_SPEC_PATH = ("spec", "template", "spec")
-
 
 def read_teardown(machine: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of a Machine whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
     provider_id = get_str(machine, "spec", "providerID")
+    stage_starts = [get_time(machine, "status", "deletion", f"{stage}StartTime") for stage in _STAGES]
     return Teardown(
         reason=reason,
-        stage_since=_latest_stage_start(machine),
+        stage_since=max(filter(None, stage_starts), default=None),
         hook_annotations=_blocking_hooks(machine, reason),
         infrastructure_ref=parse_reference(machine, "spec", "infrastructureRef"),
         bootstrap_ref=parse_reference(machine, "spec", "bootstrap", "configRef"),
         provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",
     )
-
-
-def _latest_stage_start(machine: Object) -> datetime | None:
-    start_times = [get_time(machine, "status", "deletion", f"{stage}StartTime") for stage in _STAGES]
-    return max(filter(None, start_times), default=None)
 
 
 def _blocking_hooks(machine: Object, reason: str) -> tuple[str, ...]:

@@ -5,7 +5,6 @@ differs from that of its MachineDeployment (`desired`). Referenced templates are
 treats two references as equal if their group, kind and name match.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -17,7 +16,7 @@ from guards.shared.values import Reference
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
 CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
-_SPEC_PATH = ("spec", "template", "spec")
+MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,16 +36,16 @@ class MachineTemplate:
 def parse_machine_template(owner: Object) -> MachineTemplate:
     """Return the machine template of `owner`, a MachineDeployment or MachineSet."""
     return MachineTemplate(
-        version=get_str(owner, *_SPEC_PATH, "version"),
-        bootstrap_ref=parse_reference(owner, *_SPEC_PATH, "bootstrap", "configRef"),
+        version=get_str(owner, *MACHINE_SPEC_PATH, "version"),
+        bootstrap_ref=parse_reference(owner, *MACHINE_SPEC_PATH, "bootstrap", "configRef"),
         data_secret_name=_read_data_secret_name(owner),
-        infrastructure_ref=parse_reference(owner, *_SPEC_PATH, "infrastructureRef"),
-        failure_domain=get_str(owner, *_SPEC_PATH, "failureDomain"),
+        infrastructure_ref=parse_reference(owner, *MACHINE_SPEC_PATH, "infrastructureRef"),
+        failure_domain=get_str(owner, *MACHINE_SPEC_PATH, "failureDomain"),
     )
 
 
 def _read_data_secret_name(owner: Object) -> str | None:
-    path = (*_SPEC_PATH, "bootstrap", "dataSecretName")
+    path = (*MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
     if get_field(owner, *path) is None:
         return None
     return get_str(owner, *path)
@@ -62,22 +61,21 @@ def template_fingerprint(template: MachineTemplate, rollout_after: datetime | No
 
 def template_differences(actual: MachineTemplate, desired: MachineTemplate) -> tuple[str, ...]:
     """Return one entry per differing template field, such as `version v1.35.0, wanted v1.35.1`."""
-    return tuple(_describe_differences(actual, desired))
-
-
-def _describe_differences(actual: MachineTemplate, desired: MachineTemplate) -> Iterator[str]:
+    differences = []
     if actual.version != desired.version:
-        yield f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}"
+        differences.append(f"version {actual.version or 'absent'}, wanted {desired.version or 'absent'}")
     if actual.bootstrap_ref != desired.bootstrap_ref:
-        yield f"bootstrap {describe_mismatch(actual.bootstrap_ref, desired.bootstrap_ref)}"
+        differences.append(f"bootstrap {describe_mismatch(actual.bootstrap_ref, desired.bootstrap_ref)}")
     if actual.data_secret_name != desired.data_secret_name:
         actual_name = _format_secret_name(actual.data_secret_name)
         desired_name = _format_secret_name(desired.data_secret_name)
-        yield f"dataSecretName {actual_name}, wanted {desired_name}"
+        differences.append(f"dataSecretName {actual_name}, wanted {desired_name}")
     if actual.infrastructure_ref != desired.infrastructure_ref:
-        yield f"infrastructure {describe_mismatch(actual.infrastructure_ref, desired.infrastructure_ref)}"
+        differences.append(f"infrastructure {describe_mismatch(actual.infrastructure_ref, desired.infrastructure_ref)}")
     if actual.failure_domain != desired.failure_domain:
-        yield f"failureDomain {actual.failure_domain or 'absent'}, wanted {desired.failure_domain or 'absent'}"
+        actual_domain = actual.failure_domain or "absent"
+        differences.append(f"failureDomain {actual_domain}, wanted {desired.failure_domain or 'absent'}")
+    return tuple(differences)
 
 
 def describe_revert_values(earlier: MachineTemplate, current: MachineTemplate) -> tuple[str, ...]:

@@ -51,7 +51,7 @@ MAX_NOTIFICATION_IDS = 100  # kept when the run state must shrink; a notificatio
 def parse_lease_state(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
     remediations = _load_remediations(lease)
-    progress: dict[str, Any] = load_annotation(lease, PROGRESS_KEY, dict[str, Any]) or {}
+    progress: Object = load_annotation(lease, PROGRESS_KEY, Object) or {}
     return LeaseState(
         remediations=remediations,
         last_run=_load_last_run(lease),
@@ -99,14 +99,14 @@ def _load_last_run(lease: Object) -> LastRun | None:
     return legacy.convert_last_run(last_run, json.loads(get_annotation(lease, OUTCOME_KEY) or ""))
 
 
-def _progress_field(lease: Object, progress: Mapping[str, Any], key: str) -> str:
+def _progress_field(lease: Object, progress: Object, key: str) -> str:
     value = progress.get(key, "")
     if not isinstance(value, str):
         raise _annotation_error(lease, PROGRESS_KEY, f"{key}: is {value!r:.40}, expected text")
     return value
 
 
-def _parse_run_state(lease: Object, progress: Mapping[str, Any]) -> RunState | None:
+def _parse_run_state(lease: Object, progress: Object) -> RunState | None:
     """Parse the RunState in the progress annotation, converting the formats of earlier releases."""
     if not progress:
         return None
@@ -167,7 +167,7 @@ def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
             yield from _timestamp_errors(entry, raw_entry)
     elif is_dataclass(value):
         for field in fields(value):
-            if stored_key(field) in raw:
+            if stored_key(field) in raw:  # a field that has its default may be omitted
                 yield from _timestamp_errors(getattr(value, field.name), raw[stored_key(field)])
 
 
@@ -198,7 +198,7 @@ def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
     """
     annotations = _essential_annotations(lease_state)
     if _size(annotations) > MAX_STATE_BYTES and lease_state.run_state is not None:
-        reduced_state = drop_machine_details(lease_state.run_state)
+        reduced_state = _drop_machine_details(lease_state.run_state)
         annotations = _essential_annotations(replace(lease_state, run_state=reduced_state))
 
     annotations[PACE_KEY] = _dump_unless_empty(dict[str, ReplacementDurations], lease_state.durations_by_pool)
@@ -219,7 +219,7 @@ def fits_in_lease(lease_state: LeaseState) -> bool:
     return _size(_essential_annotations(lease_state)) <= MAX_STATE_BYTES
 
 
-def drop_machine_details(run_state: RunState) -> RunState:
+def _drop_machine_details(run_state: RunState) -> RunState:
     """Return the run state without its per-machine details, so that it fits into the Lease.
 
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
@@ -281,7 +281,7 @@ def _dump_progress(lease_state: LeaseState) -> str | None:
     return json.dumps(progress)
 
 
-def _dump_unless_empty(schema: Any, value: Any) -> str | None:
+def _dump_unless_empty(schema: Any, value: object) -> str | None:
     if not value:
         return None
     return str(_type_adapter(schema).dump_json(value, by_alias=True).decode())

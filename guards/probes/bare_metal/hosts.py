@@ -26,7 +26,6 @@ from guards.shared.messages.text import printable
 _Provider = tuple[str, str]  # the API group and kind of an infrastructure provider's machine templates
 
 _MAX_REASON_CHARS = 400
-_FIND_SIDERO_COMMAND = f"kubectl get endpointslices -A -l {BOOT_SERVICE_SELECTOR}"
 _SIDERO = INFRA_GROUP, "MetalMachineTemplate"
 INVENTORY_READERS: dict[_Provider, Callable[[ProbeContext, Mapping[Pool, Object]], Inventory]] = {
     _SIDERO: sidero.read_inventory,
@@ -108,7 +107,8 @@ def _check_sidero_running(context: ProbeContext, pool: Pool) -> Iterator[Precond
     has_boot_service = ready_nodes is not None
     if has_boot_service and not ready_nodes:
         reason = "Sidero's controller has no ready pod, so no host can be wiped or installed"
-        remedy = inspection_remedy("find Sidero's namespace, and bring its controller back", _FIND_SIDERO_COMMAND)
+        command = f"kubectl get endpointslices -A -l {BOOT_SERVICE_SELECTOR}"
+        remedy = inspection_remedy("find Sidero's namespace, and bring its controller back", command)
         yield PreconditionOutcome("host-provider", Status.FAILED, pool.reference, "sidero", reason, remedies=(remedy,))
 
 

@@ -92,7 +92,14 @@ def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> I
     for name, host_object in context.list_by_name(host_kind, namespace).items():
         holder = _find_holder(host_object, machines, namespace)
         machines_with_a_host.add(get_str(holder, "metadata", "name"))
-        hosts.append(_describe_host(name, host_object, holder, namespace))
+        host = Host(
+            kind="BareMetalHost",
+            name=name,
+            state=_host_state(host_object, holder),
+            machine_name=owner_machine_name(holder, namespace),
+            power_problem=_power_problem(host_object),
+        )
+        hosts.append(host)
         candidates[name] = _describe_candidate(host_object, _future_reservation(context, holder, new_templates))
 
     hostless_machines = [machine for name, machine in machines.items() if name not in machines_with_a_host]
@@ -124,16 +131,6 @@ def _pending_claims(machines: list[Object], candidates: Mapping[str, _Candidate]
     return claims
 
 
-def _describe_host(name: str, host_object: Object, holder: Object, namespace: str) -> Host:
-    return Host(
-        kind="BareMetalHost",
-        name=name,
-        state=_host_state(host_object, holder),
-        machine_name=owner_machine_name(holder, namespace),
-        power_problem=_power_problem(host_object),
-    )
-
-
 def _describe_candidate(host: Object, reservation_on_release: str) -> _Candidate:
     reserved_for = reservation_on_release or get_label(host, _REUSE_LABEL) or ""
     return _Candidate(get_metadata_map(host, "labels"), reserved_for, _exclusion_reason(host))
@@ -145,7 +142,9 @@ def _find_holder(host: Object, machines: Mapping[str, Object], namespace: str) -
     if get_str(consumer, "kind") != "Metal3Machine":
         return {}
     consumer_namespace, consumer_name = namespaced_name(consumer)
-    return machines.get(consumer_name, {}) if consumer_namespace == namespace else {}
+    if consumer_namespace != namespace:
+        return {}
+    return machines.get(consumer_name, {})
 
 
 def _exclusion_reason(host: Object) -> HostProblem | None:

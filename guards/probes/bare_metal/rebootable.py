@@ -26,11 +26,12 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     problem, because no run reboots it.
     """
     outdated_machines = _outdated_machines_by_name(context, inventory)
-    to_reboot = [host for host in inventory.hosts if _is_to_be_rebooted(host, outdated_machines)]
+    to_reboot = []
     addresses = {}
-    for host in to_reboot:
-        machine = outdated_machines[host.machine_name]
-        addresses[host.name] = (*machine.addresses, *host.addresses)
+    for host in inventory.hosts:
+        if _is_to_be_rebooted(host, outdated_machines):
+            to_reboot.append(host)
+            addresses[host.name] = (*outdated_machines[host.machine_name].addresses, *host.addresses)
 
     talos = context.tools.hosts
     problems: dict[str, HostProblem] = {}

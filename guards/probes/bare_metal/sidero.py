@@ -164,7 +164,6 @@ def _is_unresponsive(server: Object, *, is_being_wiped: bool) -> bool:
 
 
 def _power_fix(server: Object) -> str:
-    """Return the advice for a Server that has no usable power management."""
     if get_field(server, "spec", "managementApi"):
         return "remove spec.bmc, which disables spec.managementApi even without credentials"
     return (
@@ -203,7 +202,9 @@ def _match_servers(spec: Object, servers: Mapping[str, Server], classes: _ClassM
     """
     pinned_server = printable(get_str(spec, "serverRef", "name"), _MAX_NAME_CHARS)
     class_name = printable(get_str(spec, "serverClassRef", "name"), _MAX_NAME_CHARS)
-    members = frozenset({pinned_server}) if pinned_server else classes.get(class_name, frozenset())
+    members = classes.get(class_name, frozenset())
+    if pinned_server:
+        members = frozenset({pinned_server})
     if members is None:
         cause = f"ServerClass {class_name} has no status yet; check that Sidero's controller is running"
         return TemplateMatch(match_error=cause)

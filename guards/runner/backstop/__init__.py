@@ -39,15 +39,22 @@ def run_backstop(
     # If something has failed or nobody could be notified, omit the ping, so that the monitoring service alerts.
     may_ping = not any(report.exit or report.has_unsent_alert for report in reports)
     journal.write_counters({MAY_PING_OUTPUT: int(may_ping)})
-    if may_ping and (problem := services.ping()):
-        reports.append(BackstopReport(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
+    if may_ping:
+        problem = services.ping()
+        if problem:
+            reports.append(BackstopReport(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
     return journal.finish(clock.now(), _summarize_pass(reports))
 
 
 def _summarize_pass(reports: list[BackstopReport]) -> Result:
     """Combine the reports into the step's result. Its message lists the failures first."""
-    failures = [report for report in reports if report.exit]
-    noteworthy = [report for report in reports if report.is_noteworthy and not report.exit]
+    failures = []
+    noteworthy = []
+    for report in reports:
+        if report.exit:
+            failures.append(report)
+        elif report.is_noteworthy:
+            noteworthy.append(report)
     if not failures and not noteworthy:
         summary = "; ".join(report.message for report in reports) or "the pass is over"
         return Result(Exit.DONE, f"nothing to start: {summary}")

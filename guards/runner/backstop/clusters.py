@@ -157,8 +157,10 @@ class ClusterPass:
         """Handle a Cluster without a run. If work is waiting, start a run for it, or else notify an operator."""
         if record.waiting_since is None:
             return BackstopReport("has nothing to do")
-        if may_start and (run_name := self._start_run(poll, record, lease_state, settings)):
-            return BackstopReport(f"started {run_name}", is_noteworthy=True)
+        if may_start:
+            run_name = self._start_run(poll, record, lease_state, settings)
+            if run_name:
+                return BackstopReport(f"started {run_name}", is_noteworthy=True)
 
         cluster = poll.snapshot.cluster
         has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, StartDecision, decide_start
 from guards.exits import Exit
-from guards.kube.access import CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
+from guards.kube.access import ANY_LABELS, CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
 from guards.kube.argo.triggered import build_triggered_run
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.registry import request_first_served
@@ -24,8 +24,6 @@ from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters
-
-_NO_SELECTOR = ""
 
 
 @dataclass(frozen=True)
@@ -55,7 +53,7 @@ class LostEventCheck:
             return
         try:
             generations = request_first_served(
-                adapters, lambda adapter: self.api.list(adapter.kind, namespace, _NO_SELECTOR, read_generation)
+                adapters, lambda adapter: self.api.list(adapter.kind, namespace, ANY_LABELS, read_generation)
             )
         except KubeError as error:
             yield error_report(f"{kind}s in {namespace}", error)

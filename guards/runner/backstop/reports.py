@@ -25,5 +25,7 @@ class BackstopReport:
 
 def error_report(subject: str, error: KubeError | UnreadableLease | BadInput) -> BackstopReport:
     """Return the report of an error about `subject`, with advice on what happens or should be done next."""
-    advice = _ADVICE_BY_EXIT.get(error.exit)
-    return BackstopReport(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)
+    message = f"{subject}: {error}"
+    if error.exit in _ADVICE_BY_EXIT:
+        message += f"; {_ADVICE_BY_EXIT[error.exit]}"
+    return BackstopReport(message, error.exit)

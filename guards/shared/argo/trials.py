@@ -53,15 +53,11 @@ class TrialMethod(StrEnum):
 class Trial:
     """The definition of one hook's trial, which the WorkflowTemplate passes to the `verdict` step."""
 
-    name: str
-    """The name of the trial's Argo task, and its key in the input of `hooks.encode_hook_inputs`."""
-    title: str
-    """The trial's label in the result table, such as `afterMachine hook confirm`."""
+    name: str  # of the trial's Argo task, and its key in the input of `hooks.encode_hook_inputs`
+    title: str  # in the result table, such as `afterMachine hook confirm`
     method: TrialMethod
-    seconds: int
-    """How long the pod may stay pending before the trial fails."""
-    secret_keys: tuple[tuple[str, str], ...] = ()
-    """The Secret keys that the pod refers to, as (Secret name, key) pairs."""
+    seconds: int  # how long the pod may stay pending before the trial fails
+    secret_keys: tuple[tuple[str, str], ...] = ()  # those that the pod refers to, as (Secret name, key)
 
     @property
     def template(self) -> str:

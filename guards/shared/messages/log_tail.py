@@ -5,16 +5,12 @@ import re
 from guards.shared.messages.text import printable
 
 MAX_LOG_LINES = 5
-"""The maximum number of log lines to show."""
 MAX_LOG_LINE_CHARS = 200
-"""The length at which a log line is truncated."""
-MAX_LOG_CHARS_IN_MESSAGE = 400
-"""The maximum length of the log excerpt in a status message."""
+MAX_LOG_CHARS_IN_MESSAGE = 400  # of the log excerpt in a status message
 
 _EXECUTOR_LINE = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
 """The lines that Argo's executor adds to the container's log."""
-_ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
-"""An ANSI control sequence, such as a change of color."""
+_ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")  # an ANSI control sequence, such as a change of color
 _MESSAGE_WITH_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTALL)
 """Splits Argo's message `main: Error (exit code 1): LOG` into the status and the log."""
 

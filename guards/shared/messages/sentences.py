@@ -98,7 +98,9 @@ def format_for_phone(texts: Iterable[str]) -> str:
     lines: list[str] = []
     openings: list[str] = []
     for text in texts:
-        clauses = [clause for part in text.split(_STEP_SEPARATOR) for clause in split_clauses(part)]
+        clauses = []
+        for part in text.split(_STEP_SEPARATOR):
+            clauses += split_clauses(part)
         shortened = [printable(as_sentence(_unnest(clause))[:-1], MAX_PHONE_LINE_LENGTH) for clause in clauses]
         lines += shortened
         openings += shortened[:1]
@@ -247,13 +249,9 @@ def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:
         return f"{revert_introduction(remedy)}, "
     if not remedy.is_last_resort:
         return ""
-    if previous is not None and _is_introduced_as_last_resort(previous):
+    if previous is not None and previous.is_last_resort and not previous.finishes_a_revert:
         return ""
     return "as a last resort, "
-
-
-def _is_introduced_as_last_resort(remedy: Remedy) -> bool:
-    return remedy.is_last_resort and not remedy.finishes_a_revert
 
 
 def revert_introduction(remedy: Remedy) -> str:

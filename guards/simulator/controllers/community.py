@@ -22,6 +22,7 @@ from guards.simulator.controllers.control_plane import (
     find_waiting_for_hook,
     is_etcd_healthy,
     max_surge_of,
+    remove_leftover_members,
     select_for_deletion,
     write_status,
 )
@@ -45,9 +46,7 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
     machines = world.machines(pool)
     add_pre_terminate_hooks(world, machines, ETCD_HOOK)
     _handle_pre_terminate_hook(world, machines)
-    # Members are matched by hostname, so the provider waits until every Machine has a Node.
-    if all(machine.has_node_ref for machine in machines):
-        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
+    remove_leftover_members(world, machines)
 
     scaling_message = _scale(world, pool, machines)
     write_status(world, pool, machines, resized=scaling_message)
@@ -141,8 +140,6 @@ def _preflight_failure(world: ClusterState, machines: list[MachineRecord], leavi
 
 
 class _Removal(Enum):
-    """The outcome of an attempt to remove an etcd member."""
-
     DONE = auto()
     FAILED = auto()
     QUORUM_AT_RISK = auto()

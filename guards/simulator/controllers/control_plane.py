@@ -81,6 +81,12 @@ def find_waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRe
     return oldest if oldest.deleting_reason == WAITING_FOR_HOOK else None
 
 
+def remove_leftover_members(world: ClusterState, machines: list[MachineRecord]) -> None:
+    """Remove the etcd members without a Machine, once every Machine has a Node by whose name to match them."""
+    if all(machine.has_node_ref for machine in machines):
+        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
+
+
 def is_etcd_healthy(world: ClusterState, machines: list[MachineRecord]) -> bool:
     """Return whether etcd consists of one running voter for each machine that is not being removed.
 

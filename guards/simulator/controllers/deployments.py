@@ -45,7 +45,7 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
     if world.is_paused(pool):
         pool.watched_state = None  # so that resuming the pool ends its back-off
     else:
-        current_set = ensure_current_set(world, pool)
+        current_set = _ensure_current_set(world, pool)
         # Unlike a paused Cluster or the pause annotation above, `spec.paused` stops only the rolling update.
         if current_set and not pool.paused and pool.strategy == "RollingUpdate":
             _rolling_update(world, pool, current_set)
@@ -58,11 +58,14 @@ def reconcile_deployment(world: ClusterState, pool: PoolRecord) -> None:
 
 def machine_sets_of(world: ClusterState, pool: PoolRecord) -> list[MachineSetRecord]:
     """The MachineSets of a MachineDeployment, the oldest first."""
-    machine_sets = [record for record in world.records_of_kind("MachineSet") if isinstance(record, MachineSetRecord)]
-    return [machine_set for machine_set in machine_sets if machine_set.deployment is pool]
+    machine_sets = []
+    for record in world.records_of_kind("MachineSet"):
+        if isinstance(record, MachineSetRecord) and record.deployment is pool:
+            machine_sets.append(record)
+    return machine_sets
 
 
-def ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
+def _ensure_current_set(world: ClusterState, pool: PoolRecord) -> MachineSetRecord | None:
     """Return the MachineSet with the MachineDeployment's template, after making it the latest revision.
 
     None if the admission policy rejects that write, or the controller is still backing off.
@@ -190,7 +193,7 @@ def _write_status(world: ClusterState, pool: PoolRecord) -> None:
 
 def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCounts]) -> list[int]:
     """Return the next spec.replicas of each MachineSet: the new one first, then the old ones, oldest first."""
-    max_surge, max_unavailable = resolve_rollout_limits(pool)
+    max_surge, max_unavailable = _resolve_rollout_limits(pool)
     new_replicas = _scale_up(new, old, desired=pool.replicas, max_surge=max_surge)
 
     # The old MachineSets may shrink as long as `min_available` machines remain.
@@ -200,10 +203,11 @@ def planned_replicas(pool: PoolRecord, new: ReplicaCounts, old: list[ReplicaCoun
     old_replicas = _scale_down(old, removable=staying - min_available, spare_available=available - min_available)
 
     planned = [new_replicas, *old_replicas]
-    is_idle = all(
-        counts.desired == counts.existing == replicas for counts, replicas in zip([new, *old], planned, strict=True)
-    )
-    if is_idle and new.available >= new.existing:
+    for counts, replicas in zip([new, *old], planned, strict=True):
+        is_idle = counts.desired == counts.existing == replicas
+        if not is_idle:
+            return planned
+    if new.available >= new.existing:
         return [new_replicas, *_break_deadlock(old)]
     return planned
 
@@ -262,7 +266,7 @@ class _ScaleDownBudget:
         return target
 
 
-def resolve_rollout_limits(pool: PoolRecord) -> tuple[int, int]:
+def _resolve_rollout_limits(pool: PoolRecord) -> tuple[int, int]:
     """Return maxSurge (rounded up) and maxUnavailable (rounded down) in machines."""
     surge = math.ceil(_to_machine_count(pool.max_surge, pool.replicas, default=1))
     unavailable = math.floor(_to_machine_count(pool.max_unavailable, pool.replicas, default=0))

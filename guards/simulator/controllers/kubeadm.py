@@ -30,6 +30,7 @@ from guards.simulator.controllers.control_plane import (
     find_waiting_for_hook,
     lowest_version,
     max_surge_of,
+    remove_leftover_members,
     select_for_deletion,
 )
 from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
@@ -62,8 +63,6 @@ DELETING = ConditionValue("False", "Deleting", "Machine is deleting")
 
 @dataclass(frozen=True, slots=True)
 class ReconcileResult:
-    """How a reconcile has ended."""
-
     failed: bool = False
     requeue_after_seconds: float = 0.0  # 0 if no reconcile is requested
     preflight_messages: tuple[str, ...] = ()  # what the preflight checks wait for, if they have failed
@@ -91,7 +90,9 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
 
 def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: ReconcileResult) -> None:
     """Apply the rate limit, and back off or requeue as the result requires (reconcilerWrapper.Reconcile)."""
-    rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS if result.preflight_messages else RATE_LIMIT_SECONDS
+    rate_limit = RATE_LIMIT_SECONDS
+    if result.preflight_messages:
+        rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS
     # The engine counts in milliseconds.
     pool.rate_limited_until_second = round(world.engine.elapsed_seconds + rate_limit, 3)
     if result.failed:
@@ -123,9 +124,7 @@ def _take_next_step(world: ClusterState, pool: PoolRecord, machines: list[Machin
     if not world.workload_reachable:
         return ReconcileResult(failed=True)
 
-    # Unknown members are removed only once every Machine has a Node to match them by (reconcileEtcdMembers).
-    if all(machine.has_node_ref for machine in machines):
-        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
+    remove_leftover_members(world, machines)  # reconcileEtcdMembers
     if any(machine.deleted for machine in machines):
         return _handle_pre_terminate_hook(world, machines)
 
@@ -205,11 +204,13 @@ def _expects_quorum_without(world: ClusterState, victim: MachineRecord) -> bool:
     It goes by EtcdMemberHealthy, which stays True for a member that is down. Only etcd itself then refuses.
     """
     remaining_members = [member for member in world.etcd.members if member.machine is not victim]
-    if any(member.is_learner for member in remaining_members):
-        return False
-    machines = [member.machine for member in remaining_members if world.exists(member.machine)]
-    unhealthy = [machine for machine in machines if not machine.has_condition(ETCD_MEMBER_HEALTHY)]
-    return len(remaining_members) - len(unhealthy) >= quorum_size(len(remaining_members))
+    unhealthy_count = 0
+    for member in remaining_members:
+        if member.is_learner:
+            return False
+        if world.exists(member.machine) and not member.machine.has_condition(ETCD_MEMBER_HEALTHY):
+            unhealthy_count += 1
+    return len(remaining_members) - unhealthy_count >= quorum_size(len(remaining_members))
 
 
 def _has_healthy_pods(machine: MachineRecord) -> bool:
@@ -336,8 +337,11 @@ def _health_conditions(world: ClusterState, machine: MachineRecord) -> dict[str,
 def _members_without_machine(world: ClusterState, machines: list[MachineRecord]) -> list[str]:
     """Return an error line for each etcd member whose name is not the Node name of any Machine."""
     node_names = {machine.node_seen for machine in machines}
-    names = [member.name for member in world.etcd.members if member.name not in node_names]
-    return [f"* Etcd member {name} does not have a corresponding Machine" for name in names]
+    errors = []
+    for member in world.etcd.members:
+        if member.name not in node_names:
+            errors.append(f"* Etcd member {member.name} does not have a corresponding Machine")
+    return errors
 
 
 def _summarize(machines: list[MachineRecord], condition_types: tuple[str, ...], errors: list[str]) -> ConditionValue:

@@ -36,7 +36,12 @@ REBOOT_DELAY_SECONDS = 5.0
 def create_machine(world: ClusterState, pool: PoolRecord, template: Template, owner: ObjectRecord) -> MachineRecord:
     """Create a Machine with its bootstrap configuration and infrastructure machine. No server is assigned yet."""
     name = world.next_machine_name(pool)
-    labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
+    labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
+    if pool.scope == "control-plane":
+        labels["cluster.x-k8s.io/control-plane"] = ""
+    else:
+        labels["cluster.x-k8s.io/deployment-name"] = pool.name
+        labels["cluster.x-k8s.io/set-name"] = owner.name
     # Cluster API gives all three objects one name. The Talos control-plane provider does not.
     config_name = infrastructure_name = name
     if pool.kind == "TalosControlPlane":
@@ -64,12 +69,6 @@ def create_machine(world: ClusterState, pool: PoolRecord, template: Template, ow
     for record in (config, infrastructure, machine):
         world.add(record)
     return machine
-
-
-def _role_labels(pool: PoolRecord, owner: ObjectRecord) -> dict[str, str]:
-    if pool.scope == "control-plane":
-        return {"cluster.x-k8s.io/control-plane": ""}
-    return {"cluster.x-k8s.io/deployment-name": pool.name, "cluster.x-k8s.io/set-name": owner.name}
 
 
 def provision(world: ClusterState, machine: MachineRecord) -> None:

@@ -22,14 +22,16 @@ def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) ->
         delete_machine(world, machine)
 
     missing = machine_set.replicas - len(machines)
-    failure = _find_preflight_failure(world, machine_set) if missing > 0 else None
+    failure = ""
+    if missing > 0:
+        failure = _find_preflight_failure(world, machine_set)
     if failure:
         world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
     else:
         for _ in range(missing):
             machine = create_machine(world, machine_set.deployment, machine_set.template, owner=machine_set)
             provision(world, machine)
-    _update_status(world, machine_set, {"blocked": failure or ""})
+    _update_status(world, machine_set, {"blocked": failure})
     _update_status(world, machine_set, replica_counters(machines_of(world, machine_set)))
 
 
@@ -56,13 +58,11 @@ def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> Rep
 
 
 def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
-    """Return the replica counts of a pool or a MachineSet that has these machines."""
-    up_to_date = sum(machine.has_condition("UpToDate") for machine in machines)
     return {
         "replicas": len(machines),
         "ready": count_ready(machines),
         "available": _count_available(machines),
-        "upToDate": up_to_date,
+        "upToDate": sum(machine.has_condition("UpToDate") for machine in machines),
     }
 
 
@@ -87,8 +87,8 @@ def may_join_during_upgrade(pool: PoolRecord) -> bool:
     return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
 
 
-def _find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> str | None:
-    """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
+def _find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) -> str:
+    """Return the message of the failing MachineSet preflight check, or "" if Machines may be created.
 
     The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
     """
@@ -118,7 +118,7 @@ def _find_preflight_failure(world: ClusterState, machine_set: MachineSetRecord) 
             "version skew policy as kubeadm only supports joining with the same major+minor version as the control "
             'plane ("KubeadmVersionSkew" preflight check failed)'
         )
-    return None
+    return ""
 
 
 def _minor(version: str) -> int:

@@ -105,7 +105,6 @@ def has_lost_contact(world: ClusterState) -> bool:
 
 
 def connection_down_conditions(probed_at: datetime) -> NodeConditions:
-    """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
     down = ConditionValue("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
     return NodeConditions(ready=down, healthy=down)
 
@@ -162,7 +161,10 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: NodeConditio
     if machine.pool.scope == "workers":
         values["UpToDate"] = up_to_date_condition(machine)
     else:
-        values |= _kubeadm_conditions(machine)
+        # The Machine controller leaves alone what a KubeadmControlPlane has written.
+        for type_ in ("UpToDate", *readiness_gates(machine)):
+            if type_ in machine.conditions:
+                values[type_] = value_of(machine.conditions[type_])
     values["Ready"] = _ready_condition(machine, values, now)
     values["Available"] = _available_condition(machine, values["Ready"], now)
     return values
@@ -228,17 +230,13 @@ def up_to_date_condition(machine: MachineRecord) -> ConditionValue:
     return ConditionValue("True", "UpToDate")
 
 
-def _kubeadm_conditions(machine: MachineRecord) -> dict[str, ConditionValue]:
-    """Return the conditions that a KubeadmControlPlane has written, which the Machine controller leaves alone."""
-    types = ("UpToDate", *readiness_gates(machine))
-    return {type_: value_of(machine.conditions[type_]) for type_ in types if type_ in machine.conditions}
-
-
 def _available_condition(machine: MachineRecord, ready: ConditionValue, now: datetime) -> ConditionValue:
     """Return the Available condition, which is True once the Machine has been Ready for minReadySeconds."""
     if ready.status != "True":
         return ConditionValue("False", "NotReady")
-    ready_since = machine.conditions["Ready"].last_transition_at if machine.is_reported_ready() else now
+    ready_since = now
+    if machine.is_reported_ready():
+        ready_since = machine.conditions["Ready"].last_transition_at
     if machine.pool.min_ready and (now - ready_since).total_seconds() < machine.pool.min_ready:
         return ConditionValue("False", WAITING_FOR_MIN_READY)
     return ConditionValue("True", "Available")
@@ -262,7 +260,10 @@ def _progress_lines(machine: MachineRecord, values: dict[str, ConditionValue], n
     """Describe a deletion or an update in progress. Either makes the Machine not Ready."""
     lines = []
     if values["Deleting"].status == "True":
-        lines.append(f"* Deleting: {_deletion_summary(machine, now)}")
+        progress = "in progress"
+        if machine.deleted is not None and now - machine.deleted > DELETION_OVERDUE:
+            progress += " since more than 15m"
+        lines.append(f"* Deleting: Machine deletion {progress}, stage: {machine.deleting_reason}")
     if values["Updating"].status == "True":
         lines.append(f"* Updating: {values['Updating'].message}")
     return lines
@@ -279,8 +280,11 @@ def _lines_with_status(machine: MachineRecord, values: dict[str, ConditionValue]
             separator = "\n  " if condition.message.startswith("*") else " "  # a list is nested
             lines.append(f"* {type_}:{separator}{condition.message}")
 
-    gates = {type_: values.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
-    gate_messages = {type_: gate.message for type_, gate in gates.items() if gate.status == status}
+    gate_messages = {}
+    for type_ in readiness_gates(machine):
+        gate = values.get(type_, NOT_REPORTED)
+        if gate.status == status:
+            gate_messages[type_] = gate.message
     return lines + component_lines(gate_messages)
 
 
@@ -294,9 +298,3 @@ def component_lines(messages: dict[str, str]) -> list[str]:
         name = "Control plane components" if is_merged else type_
         lines[name] = f"* {name}: {message}"
     return list(lines.values())
-
-
-def _deletion_summary(machine: MachineRecord, now: datetime) -> str:
-    overdue = machine.deleted is not None and now - machine.deleted > DELETION_OVERDUE
-    since = " since more than 15m" if overdue else ""
-    return f"Machine deletion in progress{since}, stage: {machine.deleting_reason}"

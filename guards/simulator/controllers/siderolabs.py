@@ -13,6 +13,7 @@ from guards.simulator.controllers.control_plane import (
     find_outdated,
     is_etcd_healthy,
     max_surge_of,
+    remove_leftover_members,
     select_for_deletion,
     write_status,
 )
@@ -27,8 +28,7 @@ def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
         return
 
     machines = world.machines(pool)
-    if all(machine.has_node_ref for machine in machines):
-        world.etcd.remove_unknown_members({machine.hostname for machine in machines})
+    remove_leftover_members(world, machines)
     write_status(world, pool, machines)
 
     outdated = find_outdated(pool, machines)
@@ -44,10 +44,11 @@ def _scale_down(world: ClusterState, machines: list[MachineRecord], outdated: li
     """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
     if len(machines) == 1 or not world.workload_reachable:
         return
-    all_started = all(machine.has_finished_boot and machine.has_node_ref for machine in machines)
-    if not all_started or not is_etcd_healthy(world, machines):
-        return
-    if any(machine.deleted for machine in machines):
+    for machine in machines:
+        has_started = machine.has_finished_boot and machine.has_node_ref
+        if machine.deleted or not has_started:
+            return
+    if not is_etcd_healthy(world, machines):
         return
 
     leaving = select_for_deletion(machines, outdated)

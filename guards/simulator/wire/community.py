@@ -39,7 +39,9 @@ def _convert_talos_config(config: Object, machine: MachineRecord) -> None:
 
 
 def _image_factory(template: Template) -> Object:
-    return {"imageFactory": {"extensions": [template.extension]}} if template.extension else {}
+    if not template.extension:
+        return {}
+    return {"imageFactory": {"extensions": [template.extension]}}
 
 
 def _control_plane_status(record: PoolRecord, old_status: Object) -> Object:

@@ -25,15 +25,16 @@ def render_control_plane(record: PoolRecord, capi: str, namespace: str) -> Objec
 
 def _status(record: PoolRecord, capi: str) -> Object:
     """Return the KubeadmControlPlane's status. Each condition keeps the generation for which it was written."""
+    conditions = render_conditions(record.conditions, record.observed_generation)
+    for condition in conditions:
+        condition["observedGeneration"] = record.condition_generations[condition["type"]]
+
     counters = record.status
     v1beta2: Object = {
         "readyReplicas": counters["ready"],
         "availableReplicas": counters["available"],
         "upToDateReplicas": counters["upToDate"],
-        "conditions": [
-            condition | {"observedGeneration": record.condition_generations[condition["type"]]}
-            for condition in render_conditions(record.conditions, record.observed_generation)
-        ],
+        "conditions": conditions,
     }
     status: Object = {
         "replicas": counters["replicas"],
@@ -55,7 +56,9 @@ def _status(record: PoolRecord, capi: str) -> Object:
 def render_config(record: ObjectRecord, capi: str, namespace: str) -> Object:
     owner = record.owner
     assert isinstance(owner, MachineRecord)
-    status = {"dataSecretName": f"{owner.name}-bootstrap-data"} if owner.bootstrap_ready else {}
+    status = {}
+    if owner.bootstrap_ready:
+        status["dataSecretName"] = f"{owner.name}-bootstrap-data"
     return build_object(record, capi, namespace, _config_spec(owner.template.config), status)
 
 

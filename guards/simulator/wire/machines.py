@@ -21,9 +21,7 @@ Code that reads the object must never print or store it.
 
 
 def render_machine(record: MachineRecord, capi: str, namespace: str) -> Object:
-    spec = _machine_spec(record, capi, namespace)
-    status = _machine_status(record, capi)
-    return build_object(record, capi, namespace, spec, status)
+    return build_object(record, capi, namespace, _machine_spec(record, capi, namespace), _machine_status(record, capi))
 
 
 def template_spec(template: Template, bootstrap: str, cluster: str, capi: str, namespace: str) -> Object:
@@ -76,7 +74,16 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
         status["infrastructureReady"] = record.infrastructure_ready
         status["conditions"] = _v1beta1_conditions(record)
         status["v1beta2"] = {"conditions": v1beta2_conditions}
-    return status | _node_status(record, capi) | _addresses(record) | _deletion_status(record)
+    status |= _node_status(record, capi) | _addresses(record)
+
+    deletion = {}
+    if record.drain_started_at:
+        deletion["nodeDrainStartTime"] = format_timestamp(record.drain_started_at)
+    if record.hook_wait_started_at:
+        deletion["waitForPreTerminateHookStartTime"] = format_timestamp(record.hook_wait_started_at)
+    if deletion:
+        status["deletion"] = deletion
+    return status
 
 
 def _phase(record: MachineRecord) -> str:
@@ -148,15 +155,6 @@ def _addresses(record: MachineRecord) -> Object:
     if record.node_seen:
         addresses.append({"type": "Hostname", "address": record.node_seen})
     return {"addresses": addresses}
-
-
-def _deletion_status(record: MachineRecord) -> Object:
-    deletion = {}
-    if record.drain_started_at:
-        deletion["nodeDrainStartTime"] = format_timestamp(record.drain_started_at)
-    if record.hook_wait_started_at:
-        deletion["waitForPreTerminateHookStartTime"] = format_timestamp(record.hook_wait_started_at)
-    return {"deletion": deletion} if deletion else {}
 
 
 def render_infrastructure_machine(record: ObjectRecord, capi: str, namespace: str) -> Object:

@@ -42,7 +42,6 @@ def api_version(kind: str, capi: str) -> str:
 
 
 def build_object(record: ObjectRecord, capi: str, namespace: str, spec: Object, status: Object) -> Object:
-    """Build an API object from the record's type and metadata, `spec` and, if it is not empty, `status`."""
     api_object: Object = {
         "apiVersion": api_version(record.kind, capi),
         "kind": record.kind,
@@ -93,8 +92,9 @@ def _owner_reference(owner: ObjectRecord, capi: str) -> Object:
 
 def render_conditions(by_type: dict[str, Condition], generation: int) -> list[Object]:
     """Render the conditions as a list of metav1.Condition objects, sorted by type."""
-    return [
-        {
+    conditions = []
+    for type_, condition in sorted(by_type.items()):
+        rendered: Object = {
             "type": type_,
             "status": condition.status,
             "observedGeneration": generation,
@@ -102,8 +102,8 @@ def render_conditions(by_type: dict[str, Condition], generation: int) -> list[Ob
             "message": condition.message,
             "lastTransitionTime": format_timestamp(condition.last_transition_at),
         }
-        for type_, condition in sorted(by_type.items())
-    ]
+        conditions.append(rendered)
+    return conditions
 
 
 def v1beta1_condition(type_: str, status: str, since: datetime, reason: str = "", message: str = "") -> Object:

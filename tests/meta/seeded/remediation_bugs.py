@@ -13,8 +13,8 @@ BUGS = (
     Bug(
         "q-prefix-is-a-name",
         "guards/core/evidence.py",
-        "return one == other or",
-        "return one.startswith(other) or",
+        "return name == other or",
+        "return name.startswith(other) or",
         "tests/guards/core/remediation/test_quorum.py::test_host_names_match_ignoring_case_and_an_omitted_domain",
     ),
     Bug(

@@ -16,7 +16,7 @@ BUGS = (
         "= str(normalized)", "tests/guards/kube/capi/test_rows.py::test_parsed_talos_config_contains_no_secret_values"),
     Bug("no-decision-is-good", "guards/kube/argo/run_result.py", "step.decision in _NOTHING_TO_DO:", 'step.decision != "roll":',
         "tests/guards/kube/argo/test_outcome.py::test_no_run_result_can_be_derived_if_the_preflight_step_wrote_an_invalid_decision"),
-    Bug("failed-step-forgotten", "guards/kube/argo/run_result.py", "in steps if step.phase in FAILED_PHASES)", "in steps if False)",
+    Bug("failed-step-forgotten", "guards/kube/argo/run_result.py", "if step.phase in FAILED_PHASES:", "if False:",
         "tests/guards/kube/argo/test_outcome.py::test_run_takes_exit_code_and_message_from_failed_step"),
     Bug("permissions-unasked", "guards/steps/startup.py", "    if missing:\n", "    if False:\n",
         "tests/guards/steps/test_steps.py::test_preflight_fails_with_a_permission_error_if_rbac_denies_reading_its_own_workflow"),

@@ -237,5 +237,5 @@ def test_status_misses_the_host_check_only_for_a_provider_that_has_one(
     config.write_text(config.read_text().replace("hosts: true", "hosts: false"))
     cluster.apply(load(config))
     inventory = {("infrastructure.cluster.x-k8s.io", f"{kind}Template"): None}
-    monkeypatch.setattr("workflows.live.output.document.INVENTORY_READERS", inventory)
+    monkeypatch.setattr("workflows.live.output.status_builder.INVENTORY_READERS", inventory)
     assert json.loads(run("status", "-o", "json").stdout)["safeguards"]["off"] == off

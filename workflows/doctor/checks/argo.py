@@ -1,8 +1,12 @@
-"""Check that a workflow controller picks up the runs: by its namespace, and by its instance ID.
+"""Check Argo's workflow controller: that one picks up the runs, and that its settings do not break them.
 
 A cluster can have several Argo controllers. Each may be restricted to one namespace, and handles only the Workflows
 that are labelled with its instance ID. If none is responsible for a run, the run never starts and reports no error. So
 everything that starts runs must carry the configured ID too.
+
+The WorkflowTemplate cannot override some of the controller's settings. One that is known to break runs fails the check,
+and one that only may is a warning. Several concern the report: the exit handler that reads the steps' results from the
+Workflow and sets the run's outcome.
 """
 
 from collections.abc import Iterator
@@ -10,9 +14,9 @@ from typing import NamedTuple
 
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
-from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list
+from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list, get_str
 from guards.kube.ports import Object
-from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
+from guards.shared.naming import INSTANCE_LABEL, RUN_RETENTION, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import check_release, find_deployments
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
@@ -20,10 +24,37 @@ from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
+from workflows.doctor.workflow_defaults import (
+    CAN_QUEUE_RUNS,
+    NEEDS_ARTIFACT_REPOSITORY,
+    SettingEffect,
+    find_default_effects,
+)
 from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.submission.workflow import APPLY_COMMAND
 
 EXPORT_COMMAND = "capi-rollout export"
+
+PINNED_SPEC_FIELDS = {
+    "onExit",
+    "ttlStrategy",
+    "podGC",
+    "artifactGC",
+    "retryStrategy",
+    "templateDefaults",
+    "automountServiceAccountToken",
+}
+"""The Workflow spec fields that our WorkflowTemplate sets explicitly, so that Argo's `workflowDefaults` do not apply.
+
+A WorkflowTemplate exported by an earlier release still inherits them from `workflowDefaults`.
+"""
+
+OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
+COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
+_ENDS_RUNS_ON_CHANGE = (
+    "is Secure, so a change of the WorkflowTemplate freezes every active run, or ends it without a report; "
+    "use Strict, or stop the runs before each sync (docs/compatibility.md)"
+)
 
 
 def check_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -56,10 +87,9 @@ def _report_no_controller(facts: DoctorFacts) -> ResultRow:
     """Return the failure that says why each running controller ignores the runs."""
     argo = facts.site.argo
     run_settings = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
-    reasons = [
-        f"{describe_object(deployment)} {_why_it_ignores_runs(facts, deployment)}"
-        for deployment in find_deployments(facts, CONTROLLER_IMAGE)
-    ]
+    reasons = []
+    for deployment in find_deployments(facts, CONTROLLER_IMAGE):
+        reasons.append(f"{describe_object(deployment)} {_why_it_ignores_runs(facts, deployment)}")
     message = f"no controller picks up runs with {run_settings}: {'; '.join(reasons)}"
     return failure_row(message, f"edit argo in rollout.yaml, then {EXPORT_COMMAND}")
 
@@ -151,5 +181,87 @@ def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
                 workflow = get_dict(trigger, "template", "k8s", "source", "resource")
                 yield _WorkflowSource(owner=sensor, manifest=workflow, apply_command=APPLY_MANAGEMENT_OVERLAY)
 
-    if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)):
-        yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)
+    if site.backstop:
+        cron = facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)
+        if cron:
+            yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)
+
+
+def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Yield a row for each setting that affects runs, or one passing row if there is none."""
+    controllers = find_responsible_controllers(facts)
+    if not controllers:
+        yield warning_row("no Deployment runs a controller for the runs, so its settings are unknown")
+        return
+
+    controller = controllers[0]
+    namespace, name = config_map_of(controller.deployment)
+    spec = get_dict(controller.get_config_section("workflowDefaults"), "spec")
+    template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
+
+    setting_rows = []
+    for effect in (*_find_controller_effects(controller), *find_default_effects(spec, template)):
+        message = f"{effect.path} {effect.description}"
+        setting_rows.append(ResultRow(effect.severity, message, controller.format_edit_command(effect.path)))
+    environment_rows = list(_check_environment(controller))
+    rows = [*_check_inherited_fields(spec, template), *setting_rows, *environment_rows]
+
+    message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
+    if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):
+        message += "; the default exit handler does not run for rollouts"
+    yield from rows or [good(message)]
+
+
+def _check_inherited_fields(spec: Object, template: Object) -> Iterator[ResultRow]:
+    """Fail if the applied WorkflowTemplate is too old to override the defaults in `spec`."""
+    # Every release that pins these fields also sets `onExit`, so a template without it is older.
+    if not template or get_str(template, "spec", "onExit"):
+        return
+
+    inherited = ", ".join(sorted(PINNED_SPEC_FIELDS.intersection(spec)))
+    if inherited:
+        message = f"{describe_object(template)} is from an earlier release and inherits the default {inherited}"
+        yield failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}")
+
+
+def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
+    """Flag Argo controller environment variables that keep the report step from reading a Workflow's `status.nodes`.
+
+    ALWAYS_OFFLOAD_NODE_STATUS moves that field out of the Workflow. WORKFLOW_COMPRESSION_ALGORITHM can select a format
+    other than gzip, which Argo uses once the Workflow exceeds 1 MiB.
+    """
+    metadata = controller.deployment["metadata"]
+    # `kubectl set env ... NAME-` removes a variable.
+    unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
+    with_helm = "# with Helm, edit the value controller.extraEnv"
+    if controller.get_env_var(OFFLOAD_VARIABLE) == "true":
+        message = f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails"
+        yield failure_row(message, f"{unset} {OFFLOAD_VARIABLE}-  {with_helm}")
+    if controller.get_env_var(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
+        message = f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported"
+        yield warning_row(message, f"{unset} {COMPRESSION_VARIABLE}-  {with_helm}")
+
+
+def _find_controller_effects(controller: ArgoController) -> Iterator[SettingEffect]:
+    """Yield the effects of the ConfigMap's top-level settings: retention, parallelism, logs and restrictions."""
+    if controller.get_setting("retentionPolicy") is not None:
+        policy = controller.get_config_section("retentionPolicy")
+        phases = [phase for phase in ("completed", "failed", "errored") if not get_int(policy, phase)]
+        if phases:
+            effect = f"keeps no {' or '.join(phases)} Workflows, so their outcome is lost"
+            yield SettingEffect(Severity.BAD, "retentionPolicy", effect)
+        else:
+            effect = f"can delete a run before {RUN_RETENTION.days} days have passed"
+            yield SettingEffect(Severity.UNKNOWN, "retentionPolicy", effect)
+
+    for name in ("parallelism", "namespaceParallelism"):
+        if controller.get_setting(name):
+            yield SettingEffect(Severity.UNKNOWN, name, CAN_QUEUE_RUNS)
+    if controller.get_config_section("artifactRepository").get("archiveLogs"):
+        yield SettingEffect(Severity.UNKNOWN, "artifactRepository.archiveLogs", NEEDS_ARTIFACT_REPOSITORY)
+
+    restrictions = {}
+    for key, value in controller.get_config_section("workflowRestrictions").items():
+        restrictions[str(key).lower()] = value  # Argo ignores the case of these keys
+    if restrictions.get("templatereferencing") == "Secure":
+        yield SettingEffect(Severity.UNKNOWN, "workflowRestrictions.templateReferencing", _ENDS_RUNS_ON_CHANGE)

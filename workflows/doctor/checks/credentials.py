@@ -19,7 +19,6 @@ from workflows.site import Cluster
 
 
 def check_talosconfigs(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that each cluster which needs a talosconfig has a usable one."""
     site = facts.site
     if not (site.remediation.enabled or site.hosts.reboot_freed):
         yield good("not needed: remediation.enabled is false")
@@ -42,7 +41,9 @@ def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object
     secret_name = facts.site.remediation.talos_secret
     renew_command = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
     if key not in secret_data:
-        effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
+        effect = "there is no remediation"
+        if facts.site.reboots_hosts(cluster):
+            effect = "runs reboot no host"
         message = f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}"
         return failure_row(message, renew_command)
 

@@ -94,7 +94,6 @@ def _check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[R
 
 
 def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Fail if a label on the Cluster's Namespace has switched the gate off."""
     namespace = facts.get(NAMESPACE, ALL_NAMESPACES, cluster.namespace) or {}
     if get_label(namespace, GATE_LABEL) == GATE_DISABLED:
         message = f"{_qualified_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"

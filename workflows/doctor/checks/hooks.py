@@ -37,6 +37,7 @@ def _check_need(facts: DoctorFacts, hook: str, need: PodDependency) -> ResultRow
     if need.kind is not CLAIM:
         return good(f"{subject} has the key {need.key}" if need.key else f"{subject} exists")
 
+    # A Secret only has to exist, but a claim must also be bound.
     phase = get_str(resource, "status", "phase") or "Pending"
     if phase == "Bound":
         return good(f"{subject} is bound")

@@ -18,7 +18,6 @@ from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.site.sections.installation import is_placeholder_image
 
 _PULL_SECRET_TYPES = ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg")
-_MAX_CONDITIONS_SHOWN = 1
 
 _OWN_EXIT_CODES = frozenset(Exit) - {Exit.BUG, Exit.USAGE, Exit.CTRL_C}
 """The exit codes that prove that a step has run. Python or Argo's executor can produce the others without it."""
@@ -114,9 +113,10 @@ def _report_unproven(facts: DoctorFacts, images: list[str], container: _Containe
     if container:
         cause = f"{describe_object(container.pod)}: {_describe_state(container.state) or 'no result'}"
         return warning_row(f"no pod has proved that {subject} works; {cause}", drill)
-    if placeholders := [image for image in images if is_placeholder_image(image)]:
-        fix = "set image in rollout.yaml, then capi-rollout export"
-        return warning_row(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
+    for image in images:
+        if is_placeholder_image(image):
+            fix = "set image in rollout.yaml, then capi-rollout export"
+            return warning_row(f"{image} is a placeholder (docs/install.md)", fix)
     return warning_row(f"no pod has run {subject} yet", drill)
 
 
@@ -138,7 +138,9 @@ def _step_containers(pod: Object, images: list[str]) -> Iterator[_Container]:
     A hook may use the same image, but a mistake in its command says nothing about that image.
     """
     for field, status_field in (("initContainers", "initContainerStatuses"), ("containers", "containerStatuses")):
-        states = {get_str(each, "name"): get_dict(each, "state") for each in get_list(pod, "status", status_field)}
+        states = {}
+        for status in get_list(pod, "status", status_field):
+            states[get_str(status, "name")] = get_dict(status, "state")
         for container in get_list(pod, "spec", field):
             command = get_str_list(container, "command")
             # The image's default command, a step behind Argo's executor, or the init container of a hook's trial.
@@ -148,7 +150,7 @@ def _step_containers(pod: Object, images: list[str]) -> Iterator[_Container]:
 
 
 def _has_run_step(container: _Container) -> bool:
-    """An init container runs only Python, and a running container may be only Argo's executor."""
+    # An init container runs only Python, and a running container may be only Argo's executor.
     return not container.is_init and get_int(container.state, "terminated", "exitCode") in _OWN_EXIT_CODES
 
 
@@ -193,5 +195,5 @@ def _report_start_failure(container: _Container) -> ResultRow:
     if not cause:
         # A pod that is not scheduled has only conditions.
         messages = [get_str(condition, "message") for condition in get_list(pod, "status", "conditions")]
-        cause = join_truncated(filter(None, messages), _MAX_CONDITIONS_SHOWN) or "no reason reported"
+        cause = join_truncated(filter(None, messages), most=1) or "no reason reported"
     return failure_row(f"{describe_object(pod)} does not start: {cause}", command)

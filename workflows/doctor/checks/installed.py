@@ -1,7 +1,6 @@
 """Check that the export is applied: its namespaces, ServiceAccounts, WorkflowTemplate and ConfigMaps."""
 
 from collections.abc import Iterator
-from typing import Any
 
 from guards.core.wording import join_truncated
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
@@ -21,7 +20,6 @@ APPLY_MANAGEMENT_OVERLAY = "kubectl apply -k overlay/management/capi-rollout"
 
 
 def check_namespaces(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that the namespaces of the runs, the trigger and the Clusters exist."""
     names = expected.expected_namespaces(facts.site)
     missing = [name for name in names if facts.get(NAMESPACE, ALL_NAMESPACES, name) is None]
     for name in missing:
@@ -74,7 +72,6 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
 
 
 def check_config_maps(facts: DoctorFacts, exported: list[Object]) -> Iterator[ResultRow]:
-    """Check that the applied ConfigMaps match the exported ones."""
     stale_names = []
     for config_map in exported:
         applied = facts.config_maps.get(config_map["metadata"]["name"], {})
@@ -114,7 +111,7 @@ def _signature(parameters: list[Object]) -> list[str]:
     return signature
 
 
-def _without_images(node: Any) -> Any:
+def _without_images(node: object) -> object:
     """Return a copy without `image` fields, which the kustomization overrides."""
     if isinstance(node, dict):
         return {key: _without_images(value) for key, value in node.items() if key != "image"}

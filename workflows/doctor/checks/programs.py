@@ -67,7 +67,7 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
         return upgrade_row(message, _upgrade_advice(image, version))
     if not get_int(deployment, "status", "readyReplicas"):
         return failure_row(f"{message}; {describe_object(deployment)} is not ready")
-    if minor_release(version) > NEWEST_TESTED[image]:
+    if _minor_release(version) > NEWEST_TESTED[image]:
         return warning_row(
             f"not checked: {describe_object(deployment)} runs {format_version(version)}, "
             f"but the newest tested release is {format_version(NEWEST_TESTED[image])}; "
@@ -83,8 +83,8 @@ def _upgrade_advice(image: str, version: Version) -> str:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
         return f"Upgrade {name} from {format_version(version)} to {format_version(oldest)} or a later patch."
 
-    required = minor_release(oldest)
-    major, minor = minor_release(version)
+    required = _minor_release(oldest)
+    major, minor = _minor_release(version)
     furthest = (major, minor + MAX_MINORS_PER_UPGRADE)
     if furthest < required:
         target = f"{format_version(required)} in steps, first to at most {format_version(furthest)}"
@@ -99,14 +99,14 @@ def _upgrade_advice(image: str, version: Version) -> str:
     )
 
 
-def minor_release(version: Version) -> tuple[int, int]:
+def _minor_release(version: Version) -> tuple[int, int]:
     return version[:2]
 
 
 def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
     """`oldest_patches` has the oldest supported patch of each minor release. Later minor releases also pass."""
     for oldest_patch in oldest_patches:
-        if minor_release(oldest_patch) == minor_release(version):
+        if _minor_release(oldest_patch) == _minor_release(version):
             return version >= oldest_patch
     return version >= oldest_patches[-1]
 
@@ -152,9 +152,10 @@ def _compare_gates(core: Object, provider: Object) -> ResultRow:
 def _warn_of_undrained_storage(facts: DoctorFacts, core: Object) -> Iterator[ResultRow]:
     """Warn if the core's Deployment enables in-place updates while a cluster has `storage` entries."""
     site = facts.site
-    with_storage = [
-        f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if cluster_storage_entries(site, cluster)
-    ]
+    with_storage = []
+    for cluster in site.clusters:
+        if cluster_storage_entries(site, cluster):
+            with_storage.append(f"{cluster.namespace}/{cluster.name}")
     if with_storage and has_feature_gate(core, IN_PLACE_FEATURE):
         core_name = describe_object(core)
         message = f"{IN_PLACE_FEATURE} is on in {core_name}, and storage is set for {join_truncated(with_storage)}"

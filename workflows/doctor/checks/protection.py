@@ -150,8 +150,10 @@ def _cluster_objects(facts: DoctorFacts, cluster: Cluster, kind: Kind) -> list[O
 def _health_checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
     """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
     name = get_str(pool, "metadata", "name")
-    pool_machines = [machine for machine in machines if get_label(machine, _POOL_LABEL) == name]
-    label_sets = [get_dict(machine, "metadata", "labels") for machine in pool_machines]
+    label_sets = []
+    for machine in machines:
+        if get_label(machine, _POOL_LABEL) == name:
+            label_sets.append(get_dict(machine, "metadata", "labels"))
     label_sets.append(get_dict(pool, "spec", "template", "metadata", "labels"))
 
     for health_check in health_checks:

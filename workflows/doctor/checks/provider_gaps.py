@@ -42,8 +42,8 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
         yield row.for_cluster(cluster_name)
     elif adapter:
         controllers = _find_controllers(facts, cluster, adapter)
-        rows = [*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)]
-        yield from (row.for_cluster(cluster_name) for row in rows)
+        for row in (*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)):
+            yield row.for_cluster(cluster_name)
 
 
 def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -156,7 +156,8 @@ def _add_provider_evidence(
 
     # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
     # to compare that account with, at least check that it exists.
-    is_missing = not evidence.controllers and not _account_exists(facts, account)
+    namespace, _, name = account.partition("/")
+    is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, namespace, name) is None
     exported_policy = GatePolicy(gated_service_account=account, hook_annotation=adapter.gate.hook)
     return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
 
@@ -164,8 +165,3 @@ def _add_provider_evidence(
 def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:
     deployments = find_provider_deployments(adapter, facts.list_objects(DEPLOYMENT, ALL_NAMESPACES), cluster.namespace)
     return tuple(read_controller(deployment, adapter) for deployment in deployments)
-
-
-def _account_exists(facts: DoctorFacts, account: str) -> bool:
-    namespace, name = account.split("/")
-    return facts.get(SERVICE_ACCOUNT, namespace, name) is not None

@@ -105,16 +105,22 @@ def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
 
 
 def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Report the API versions of the Talos providers, and compare a configured talosctl with the bootstrap provider."""
+    """Report the API versions of the Talos providers, and check the bootstrap provider's release."""
     talos_adapters = [adapter for adapter in facts.adapters if isinstance(adapter, TalosAdapter)]
     for adapter in talos_adapters:
         yield good(", ".join(f"{kind} {facts.served_version(kind)}" for kind in adapter.kinds))
-    if not talos_adapters:
+    if talos_adapters:
+        yield from _check_bootstrap_provider(facts)
+    else:
         yield good("not needed: no cluster uses them")
-        return
 
-    containers = [find_container(deployment, PROVIDER_IMAGE) for deployment in find_deployments(facts, PROVIDER_IMAGE)]
-    installed = releases.find_provider_releases(get_str(container or {}, "image") for container in containers)
+
+def _check_bootstrap_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Warn of a release whose Talos version is unknown, or else compare a configured talosctl with that version."""
+    images = []
+    for deployment in find_deployments(facts, PROVIDER_IMAGE):
+        images.append(get_str(find_container(deployment, PROVIDER_IMAGE) or {}, "image"))
+    installed = releases.find_provider_releases(images)
     if unknown := sorted(installed - releases.TALOS_BY_PROVIDER_RELEASE.keys()):
         message = f"not checked: the Talos on which the bootstrap provider {', '.join(unknown)} is built"
         yield warning_row(f"{message}; upgrade capi-rollout, or set talosVersion in each pool", _LIST_DEPLOYMENTS)

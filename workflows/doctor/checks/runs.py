@@ -20,9 +20,8 @@ STALL_THRESHOLD = timedelta(minutes=5)
 
 def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Report the runs that have stalled, have never started, or are suspended."""
-    namespace = facts.site.argo.namespace
     active_runs = {}
-    for run in facts.list_objects(WORKFLOW, namespace):
+    for run in facts.list_objects(WORKFLOW, facts.site.argo.namespace):
         if get_str(run, "status", "phase") not in FINISHED_PHASES:
             active_runs[get_str(run, "metadata", "name")] = run
 
@@ -31,7 +30,7 @@ def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
         lease = facts.get(LEASE, cluster.namespace, lease_name(cluster.name))
         if not lease:
             continue
-        if stall := _describe_stall(facts, lease, namespace, active_runs):
+        if stall := _describe_stall(facts, lease, active_runs):
             rows.append(failure_row(stall))
     for name, run in active_runs.items():
         # A run has a phase once the controller has picked it up.
@@ -57,10 +56,10 @@ def _suspension_row(run: Object) -> ResultRow:
     return warning_row(message, f"capi-rollout explain {cluster_flag}")
 
 
-def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_runs: dict[str, Object]) -> str | None:
+def _describe_stall(facts: DoctorFacts, lease: Object, active_runs: dict[str, Object]) -> str | None:
     """Return a message if the run that holds the Cluster's Lease has stopped renewing it, else None.
 
-    A finished run in this installation's own `namespace` is ignored, because the next run takes over its Lease.
+    A finished run in this installation's own namespace is ignored, because the next run takes over its Lease.
     Finished runs in other namespaces are reported.
     """
     holder = HolderIdentity.parse(get_str(lease, "spec", "holderIdentity"))
@@ -72,7 +71,7 @@ def _describe_stall(facts: DoctorFacts, lease: Object, namespace: str, active_ru
 
     run = active_runs.get(holder.workflow_name)
     # Only a run that has a step renews the Lease.
-    if holder.namespace == namespace and (run is None or in_queue_since(run) or is_suspended(run)):
+    if holder.namespace == facts.site.argo.namespace and (run is None or in_queue_since(run) or is_suspended(run)):
         return None
 
     time_since_renewal = format_duration(facts.now - renewed_at)

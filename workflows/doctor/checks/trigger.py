@@ -34,7 +34,6 @@ FOREIGN_SENSOR_ADVICE = (
 
 
 def check_trigger_objects(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that the EventBus, each Sensor and each EventSource exist and are ready."""
     site = facts.site
     if not site.events.enabled:
         yield good(_EVENTS_DISABLED_MESSAGE)
@@ -102,10 +101,10 @@ def _why_not_ready(applied: Object, pods: list[Object], *, needs_pods: bool) -> 
 
 
 def _is_ready(pod: Object) -> bool:
-    conditions = get_list(pod, "status", "conditions")
-    return any(
-        get_str(condition, "type") == "Ready" and get_str(condition, "status") == "True" for condition in conditions
-    )
+    for condition in get_list(pod, "status", "conditions"):
+        if get_str(condition, "type") == "Ready" and get_str(condition, "status") == "True":
+            return True
+    return False
 
 
 def check_last_event(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -157,10 +156,9 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
     sensor = facts.get(SENSOR, facts.site.trigger_namespace, TRIGGER_NAME)
     if _was_created_after(sensor, generation):
         return warning_row(f"{generation} is older than the Sensor; the next change will test the trigger")
-    runs = facts.list_objects(WORKFLOW, facts.site.argo.namespace)
-    covering_runs = (other for other in runs if _covers_control_plane(other, generation))
-    if any(_was_created_after(other, generation) for other in covering_runs):
-        return warning_row(f"{generation}: its event was lost, but a run was started manually")
+    for other_run in facts.list_objects(WORKFLOW, facts.site.argo.namespace):
+        if _covers_control_plane(other_run, generation) and _was_created_after(other_run, generation):
+            return warning_row(f"{generation}: its event was lost, but a run was started manually")
     return failure_row(f"{message}: its event was lost", submit)
 
 

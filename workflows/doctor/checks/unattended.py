@@ -64,9 +64,10 @@ def check_receivers(facts: DoctorFacts) -> Iterator[ResultRow]:
     if site.backstop_ping:
         yield _check_url_secret(facts, site.backstop_ping, purpose="pings", example_url="URL")
 
-    without_receiver = [
-        f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)
-    ]
+    without_receiver = []
+    for cluster in site.clusters:
+        if not site.notify_secret_of(cluster):
+            without_receiver.append(f"{cluster.namespace}/{cluster.name}")
     if not without_receiver:
         return
     if site.monitoring:

@@ -101,7 +101,6 @@ def _check_undrained(site: Site, cluster: Cluster, undrained: ControlPlaneWorklo
 
 
 def check_volumes(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Report each cluster's unaccounted volumes, or the error if its volumes could not be read."""
     for cluster, survey in facts.volume_surveys.items():
         if isinstance(survey, str):
             message = f"{cluster}: its volumes could not be read from this machine: {survey}"

@@ -63,8 +63,7 @@ class ChangeTracer:
         self.differences: list[ObjectDiff] = []
         self.doubts: list[Doubt] = []
         self.findings: list[VerifyFinding] = []  # warnings that do not make a file unread
-        self.changed_applier_labels: set[str] = set()
-        """The labels of the appliers whose files or manifests have changed."""
+        self.changed_applier_labels: set[str] = set()  # those whose files or manifests have changed
         self.files_by_application_chart: dict[str, set[str]] = {}
         """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
 
@@ -321,11 +320,11 @@ def _classify_by_differences(differences: list[ObjectDiff]) -> Iterator[FileClas
         yield FileClassification(path, status, f"changes {kinds}")
 
 
-def _classify_by_doubts(doubts: list[Doubt], commits: GitRange) -> Iterator[FileClassification]:
+def _classify_by_doubts(doubts: list[Doubt], git_range: GitRange) -> Iterator[FileClassification]:
     for doubt in reversed(doubts):  # so that a file keeps its first doubt
         needs_no_prefix = doubt.changed_files == {doubt.subject_name} or doubt.message.startswith(doubt.subject_name)
         reason = doubt.message if needs_no_prefix else f"{doubt.subject_name}: {doubt.message}"
         # A doubt has no files if its cause is, for example, a new folder from which an Application is generated.
         # All changed files are then marked as unread.
-        for path in doubt.changed_files or commits.changed_files:
+        for path in doubt.changed_files or git_range.changed_files:
             yield FileClassification(path, FileStatus.UNREAD, reason)

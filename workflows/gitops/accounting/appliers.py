@@ -120,17 +120,16 @@ def assess_applier(git_range: GitRange, change: ApplierChange) -> Doubt | BlindS
     if not (change.changed_files or is_applier_changed):
         return None
 
-    applier_name = change.applier.display_name
     files = change.changed_files | change.changed_upstream_files
+    # No setting may silence a doubt about an applier of machines that has itself changed.
     concerns_machines = is_applier_changed and any(applies_machines(applier) for _, applier in change.applier_versions)
 
     incomplete_reason = _why_comparison_is_incomplete(git_range, change)
     if incomplete_reason and (is_applier_changed or _reaches_unrendered_objects(change)):
-        message = f"{_describe_change(change, edited_fields)}, and {incomplete_reason}"
         return Doubt(
-            subject_name=applier_name,
+            subject_name=change.applier.display_name,
             location=change.location,
-            message=message,
+            message=f"{_describe_change(change, edited_fields)}, and {incomplete_reason}",
             changed_files=files,
             is_always_reported=concerns_machines,
             unrendered_appliers=change.applier_versions,
@@ -138,7 +137,7 @@ def assess_applier(git_range: GitRange, change: ApplierChange) -> Doubt | BlindS
 
     if _is_removed_application(change) and any(manifest.is_host for manifest in change.applier.objects):
         return Doubt(
-            subject_name=applier_name,
+            subject_name=change.applier.display_name,
             location=change.location,
             message="is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster",
             changed_files=files,
@@ -153,11 +152,10 @@ def assess_applier(git_range: GitRange, change: ApplierChange) -> Doubt | BlindS
 
 def _assess_unevaluated_field(change: ApplierChange, path: FieldPath, *, concerns_machines: bool) -> Doubt | BlindSpot:
     """Return a doubt if the edited field can bring other objects, and otherwise a blind spot."""
-    applier_name = change.applier.display_name
     message = f"{format_field_path(path[:_MAX_SHOWN_KEYS])} has changed, and plan does not evaluate that"
     if is_path_under(path, _SOURCE_SELECTING_FIELDS) or has_chart(change.applier):
         return Doubt(
-            subject_name=applier_name,
+            subject_name=change.applier.display_name,
             location=change.location,
             message=message,
             changed_files=change.changed_upstream_files,
@@ -165,7 +163,7 @@ def _assess_unevaluated_field(change: ApplierChange, path: FieldPath, *, concern
             unrendered_appliers=change.applier_versions,
         )
     return BlindSpot(
-        subject_name=applier_name,
+        subject_name=change.applier.display_name,
         location=change.location,
         message=message,
         changed_files=change.changed_upstream_files,
@@ -269,7 +267,7 @@ def _has_key_changed(git_range: GitRange, path: str, key: str) -> bool:
 
 
 def find_manifest_doubts(
-    commits: GitRange, difference: ObjectDiff, rendered_appliers: list[TreeApplier]
+    git_range: GitRange, difference: ObjectDiff, rendered_appliers: list[TreeApplier]
 ) -> Iterator[Doubt]:
     """Yield a doubt about a changed Application, ApplicationSet or Flux object whose output is not fully known.
 
@@ -284,7 +282,7 @@ def find_manifest_doubts(
         return
 
     concerns_machines = any(applies_machines(applier) for _, applier in rendered_appliers)
-    appliers = rendered_appliers or _hypothetical_appliers(commits, difference)
+    appliers = rendered_appliers or _hypothetical_appliers(git_range, difference)
     yield replace(doubt_from_diff(difference, text), is_always_reported=concerns_machines, unrendered_appliers=appliers)
 
 
@@ -305,7 +303,7 @@ def _has_unresolved_parameter(applier: Applier) -> bool:
     return applier.manifest is not None and "{{" in repr(applier.manifest.root.to_python())
 
 
-def _hypothetical_appliers(commits: GitRange, difference: ObjectDiff) -> list[TreeApplier]:
+def _hypothetical_appliers(git_range: GitRange, difference: ObjectDiff) -> list[TreeApplier]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
     appliers = []
     for manifest in difference.object_versions:
@@ -318,7 +316,7 @@ def _hypothetical_appliers(commits: GitRange, difference: ObjectDiff) -> list[Tr
             default_namespace=namespace,
             is_deployed=False,
         )
-        appliers.append((commits.after, applier))
+        appliers.append((git_range.after, applier))
     return appliers
 
 
@@ -360,15 +358,13 @@ def _generates_ksops_secrets(build: Build) -> bool:
 
 def unrendered_paths(tree: Tree, applier: Applier, changed_files: Paths) -> Iterator[str]:
     """Yield the paths that a user must list as `unrelated` to dismiss the applier's unrendered parts."""
-    builds_chart = any(build.is_chart for build in applier.builds)
-    if applier.manifest and (applier.external_source_description or builds_chart):
+    if applier.manifest and (applier.external_source_description or has_chart(applier)):
         yield applier.manifest.file_path
 
     for build in applier.builds:
         if build.is_chart:
             for folder in _chart_folders(tree, applier, build, changed_files):
-                if folder:
-                    yield os.path.normpath(f"{folder}/Chart.yaml")
+                yield os.path.normpath(f"{folder}/Chart.yaml")
         elif build.is_rendered_by_plugin:
             yield build.folder
         else:
@@ -377,10 +373,13 @@ def unrendered_paths(tree: Tree, applier: Applier, changed_files: Paths) -> Iter
                     yield finding.place.path
 
 
-def _chart_folders(tree: Tree, applier: Applier, build: Build, changed_files: Paths) -> Iterator[str | None]:
-    """Yield the folders of the build's charts, and None for a changed file that is in no chart."""
+def _chart_folders(tree: Tree, applier: Applier, build: Build, changed_files: Paths) -> Iterator[str]:
     if applier.manifest:
-        yield build.folder
-    else:  # without a manifest, one applier stands for all the charts that nothing refers to
-        for path in changed_files:
-            yield tree.charts.find_chart_folder(path)
+        if build.folder:
+            yield build.folder
+        return
+    # Without a manifest, one applier stands for all the charts that nothing refers to.
+    for path in changed_files:
+        folder = tree.charts.find_chart_folder(path)
+        if folder:
+            yield folder

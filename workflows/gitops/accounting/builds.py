@@ -29,8 +29,7 @@ from workflows.yamls.located import SourceLocation, YamlNode
 
 class _BuildFailure(NamedTuple):
     blind_spot: BlindSpot
-    only_file: str | None = None
-    """The file whose objects are affected. None if all objects of the applier are."""
+    only_file: str | None = None  # the file whose objects are affected; None if all objects of the applier are
 
     def affects(self, built_object: Object) -> bool:
         return self.only_file is None or built_object.file_path == self.only_file
@@ -88,17 +87,18 @@ def _build_failures(
         yield _BuildFailure(blind_spot, only_file)
 
     # The rule `unread` reports a limit of this tool, which does not make the real build fail.
-    build_findings = [finding for finding in applier.findings if finding.rule != "unread"]
-    errors = [finding for finding in build_findings if finding.severity is Severity.ERROR]
-    if errors:
+    for finding in applier.findings:
+        if finding.rule == "unread" or finding.severity is not Severity.ERROR:
+            continue
         if tree is git_range.after:
             message = "does not build"
         else:
             message = "did not build before, so earlier changes may be pending"
         blind_spot = BlindSpot(
-            subject_name=applier.display_name, location=errors[0].place, message=message, changed_files=causing_files
+            subject_name=applier.display_name, location=finding.place, message=message, changed_files=causing_files
         )
         yield _BuildFailure(blind_spot)
+        return  # one error is enough to fail the build
 
 
 def _ambiguous_objects(
@@ -112,11 +112,10 @@ def _ambiguous_objects(
         if not ambiguity:
             continue
 
-        message = f"parsers of YAML differ on {ambiguity.description}"
         blind_spot = BlindSpot(
             subject_name=path,
             location=SourceLocation(path, ambiguity.line),
-            message=message,
+            message=f"parsers of YAML differ on {ambiguity.description}",
             changed_files=frozenset([path]),
         )
         # A plain manifest affects only its own objects, whereas a patch can affect all of them.
@@ -127,7 +126,7 @@ def _ambiguous_objects(
 
 
 def _find_generated_objects(
-    commits: GitRange, change: ApplierChange, tree: Tree, applier: Applier
+    git_range: GitRange, change: ApplierChange, tree: Tree, applier: Applier
 ) -> Iterator[tuple[Object, BlindSpot]]:
     """Yield the generated ConfigMaps and Secrets that have a changed input which the build did not read."""
     if change.changed_files == change.changed_manifests:  # only manifests have changed
@@ -136,7 +135,7 @@ def _find_generated_objects(
         if build.is_from_kustomize_binary:
             continue
         for folder, kind, entry in _generator_entries(tree, build):
-            files = _unread_inputs(commits, tree, folder, kind, entry)
+            files = _unread_inputs(git_range, tree, folder, kind, entry)
             if not files:
                 continue
 
@@ -160,24 +159,24 @@ def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, Yam
                 yield folder, kind, entry
 
 
-def _unread_inputs(commits: GitRange, tree: Tree, folder: str, kind: str, entry: YamlNode) -> Paths:
+def _unread_inputs(git_range: GitRange, tree: Tree, folder: str, kind: str, entry: YamlNode) -> Paths:
     """Return the changed files of a generator entry that the build did not read.
 
     The built-in build reads no file of a Secret, and none that is not text.
     """
     paths = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.list_source_files(entry)]
     if kind != "Secret":
-        return commits.filter_changed_paths(path for path in paths if not tree.document_cache.read_text(path))
+        return git_range.filter_changed_paths(path for path in paths if not tree.document_cache.read_text(path))
 
     # An edit of the entry itself, such as another file name, also changes the Secret.
-    if paths and _has_generator_entry_changed(commits, folder, entry):
+    if paths and _has_generator_entry_changed(git_range, folder, entry):
         paths.append(entry.place.path)
-    return commits.filter_changed_paths(paths)
+    return git_range.filter_changed_paths(paths)
 
 
-def _has_generator_entry_changed(commits: GitRange, folder: str, entry: YamlNode) -> bool:
+def _has_generator_entry_changed(git_range: GitRange, folder: str, entry: YamlNode) -> bool:
     """Return whether one of the two commits lacks this exact `secretGenerator` entry."""
-    for tree in commits.trees:
+    for tree in git_range.trees:
         kustomization = tree.document_cache.read_kustomization(folder)
         if kustomization is None:
             return True

@@ -21,7 +21,7 @@ which is None for a plain folder. Its *parent* is the applier that applies the r
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import cached_property
 
 from workflows.gitops.accounting.fields import walk_leaves
@@ -122,7 +122,8 @@ class ChartClassifier:
         paths = {*text_by_path, *changed_files}
         if applier.manifest:
             spec, referenced_objects, values_by_path = inputs
-            yield _release_text(applier.manifest, spec, referenced_objects)
+            release_text = repr([applier.manifest.plain_data.get("metadata"), spec, *referenced_objects])
+            yield release_text.replace("\\n", " ")  # the `n` of an escaped line break would join the next word
             text_by_path |= values_by_path
             paths.add(applier.manifest.file_path)
 
@@ -130,8 +131,12 @@ class ChartClassifier:
         for path in changed_files - self._manifest_paths:
             text_by_path[path] = tree.document_cache.read_text(path)
 
-        yield from (os.path.relpath(path, tree.folder) for path in paths)
-        yield from (_searchable_text(path, text or "") for path, text in text_by_path.items())
+        for path in paths:
+            yield os.path.relpath(path, tree.folder)
+        for path, text in text_by_path.items():
+            if text and os.path.basename(path) in FILE_NAMES:
+                text = text.replace("Kustomization", "")  # this kind would be mistaken for a Flux object
+            yield text or ""
 
     def _surrounding_texts(self, applier: Applier) -> Iterator[str]:
         """Yield the names of the release's parent and its dependencies, and the text of nearby values files."""
@@ -168,17 +173,19 @@ class ChartClassifier:
 
     @cached_property
     def _machine_objects(self) -> list[AppliedObject]:
-        return [
-            (applier, resource)
-            for applier, resource in self._tree.applied_objects
-            if classify_resource(resource) is Role.MACHINE
-        ]
+        machine_objects = []
+        for applier, resource in self._tree.applied_objects:
+            if classify_resource(resource) is Role.MACHINE:
+                machine_objects.append((applier, resource))
+        return machine_objects
 
     @cached_property
     def _tree_has_pools(self) -> bool:
         """Whether the tree applies a pool. If it applies none, any unrendered chart may be the source of the pools."""
-        deployed_objects = [resource for applier, resource in self._machine_objects if applier.is_deployed]
-        return any(resource.is_pool or resource.root.at(*TOPOLOGY_PATH) for resource in deployed_objects)
+        for applier, resource in self._machine_objects:
+            if applier.is_deployed and (resource.is_pool or resource.root.at(*TOPOLOGY_PATH)):
+                return True
+        return False
 
     @cached_property
     def _machine_namespaces(self) -> set[str]:
@@ -195,17 +202,6 @@ class ChartClassifier:
                 if applier.manifest and any(source is None for _, source in build.value_sources):
                     namespaces.add(applier.manifest.namespace or "default")
         return namespaces
-
-
-def _release_text(release: Object, spec: object, referenced_objects: Iterable[object]) -> str:
-    """Flatten a release and the objects that it refers to into one string, to search it for hints."""
-    text = repr([release.plain_data.get("metadata"), spec, *referenced_objects])
-    return text.replace("\\n", " ")  # the `n` of an escaped line break would become part of the next word
-
-
-def _searchable_text(path: str, text: str) -> str:
-    """Return a file's text without the kind of a kustomization.yaml, which would be mistaken for a Flux object."""
-    return text.replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text
 
 
 def _has_machine_hint(text: str) -> bool:
@@ -293,7 +289,8 @@ def _charts_of_release(tree: Tree, release: Object) -> Iterator[str]:
 
 def _kustomizations(tree: Tree, applier: Applier) -> Iterator[YamlNode]:
     for build in applier.builds:
-        yield from (kustomization for _, kustomization in read_kustomizations(tree, build))
+        for _, kustomization in read_kustomizations(tree, build):
+            yield kustomization
 
 
 def _kustomize_charts(tree: Tree, applier: Applier) -> Iterator[YamlNode]:

@@ -12,7 +12,7 @@ commit changes a pool's `replicas` in `rollout.yaml` but not in its manifest, th
 import os
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from workflows.gitops.accounting.fields import has_same_content, plain_value_at, walk_leaves
 from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange
@@ -119,7 +119,7 @@ class _SettingKey(NamedTuple):
     setting: str  # the name that a message gives the setting, such as "version" or "machine template"
 
 
-PoolSettings = dict[_SettingKey, Any]  # the value of each setting that shapes the machines of a pool
+_PoolSettings = dict[_SettingKey, object]  # the value of each setting that shapes the machines of a pool
 
 
 def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
@@ -137,9 +137,9 @@ def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: 
     return None
 
 
-def _configured_settings(tree: Tree, config: YamlNode) -> PoolSettings:
+def _configured_settings(tree: Tree, config: YamlNode) -> _PoolSettings:
     """Return the settings of each exported pool according to the config file."""
-    settings: PoolSettings = {}
+    settings: _PoolSettings = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
             continue
@@ -151,7 +151,7 @@ def _configured_settings(tree: Tree, config: YamlNode) -> PoolSettings:
     return settings
 
 
-def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, Any]:
+def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, object]:
     """Return one pool's settings with the defaults filled in, under the same keys as `_exported_pool_settings`."""
     nodes = config.entries("defaults") | pool.entries()
     settings = {key: node.to_python() for key, node in nodes.items()}
@@ -181,9 +181,9 @@ def _resolve_path(config: YamlNode, name: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _exported_settings(tree: Tree) -> PoolSettings:
+def _exported_settings(tree: Tree) -> _PoolSettings:
     """Return the settings of each pool according to the manifests that `export` has generated."""
-    settings: PoolSettings = {}
+    settings: _PoolSettings = {}
     for manifest in tree.raw_objects:
         if manifest.is_pool and is_generated(tree.document_cache, manifest.file_path):
             for setting, value in _exported_pool_settings(manifest).items():
@@ -191,12 +191,18 @@ def _exported_settings(tree: Tree) -> PoolSettings:
     return settings
 
 
-def _exported_pool_settings(pool: Object) -> dict[str, Any]:
+def _exported_pool_settings(pool: Object) -> dict[str, object]:
     """Return, for each setting, the fields of the pool's manifest that `export` derives from it."""
-    references = list(list_references(pool))
-    clusters = [reference.name for reference in references if reference.kind == "Cluster"]
-    templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]
-    config_path = pool.control_plane_adapter.config_path if pool.control_plane_adapter else BOOTSTRAP_REF_PATH
+    clusters = []
+    templates = []
+    for reference in list_references(pool):
+        if reference.kind == "Cluster":
+            clusters.append(reference.name)
+        elif reference.kind.endswith("MachineTemplate"):
+            templates.append(str(reference))
+
+    adapter = pool.control_plane_adapter
+    config_path = adapter.config_path if adapter else BOOTSTRAP_REF_PATH
     return {
         "cluster": clusters,
         "version": pool.root.text("spec", "version") or pool.root.text("spec", "template", "spec", "version"),

@@ -116,23 +116,21 @@ class ConsumerTracer:
         if is_visible_edit and _edits_only_harmless_fields(difference):
             return
 
-        candidates = self._index.appliers_by_mention.get(source.name, ())
-        appliers = [applier for applier in candidates if refers_to_source(applier, source)]
-        for applier in appliers:
-            doubt = self._applier_doubt(difference, applier, "plan does not fetch it")
-            yield replace(doubt, is_always_reported=applies_machines(applier))
+        is_used = False
+        for applier in self._index.appliers_by_mention.get(source.name, ()):
+            if refers_to_source(applier, source):
+                is_used = True
+                doubt = self._applier_doubt(difference, applier, "plan does not fetch it")
+                yield replace(doubt, is_always_reported=applies_machines(applier))
 
         forwarding_roles = (Role.SOURCE, Role.UNKNOWN)  # a HelmChart, for example, passes the change on
-        consumers = [
-            (owner, consumer)
-            for owner, consumer in self._index.objects_by_mention.get(source.name, ())
-            if classify_resource(consumer) in forwarding_roles
-        ]
-        for owner, consumer in consumers:
-            if consumer.key != source.key:
-                yield _possible_difference(difference, (owner, consumer))
+        for owner, consumer in self._index.objects_by_mention.get(source.name, ()):
+            if classify_resource(consumer) in forwarding_roles:
+                is_used = True
+                if consumer.key != source.key:
+                    yield _possible_difference(difference, (owner, consumer))
 
-        if is_visible_edit and not (appliers or consumers):
+        if is_visible_edit and not is_used:
             yield doubt_from_diff(difference, "has changed, and nothing in this tree shows what uses it")
 
     def _trace_data(self, difference: ObjectDiff, changed: AppliedObject) -> Effects:
@@ -216,11 +214,12 @@ class ConsumerTracer:
     def _applier_doubt(self, difference: ObjectDiff, applier: Applier, reason: str) -> Doubt:
         """Return a doubt such as "its ConfigMap versions has changed, and <reason>"."""
         assert applier.manifest
-        message = f"its {_describe_cause(difference)}, and {reason}"
+        verb = "may have changed" if difference.blind_spot else difference.change_description
+        cause = _without_hash_suffix(f"{difference.latest_object} {verb}")
         return Doubt(
             subject_name=applier.display_name,
             location=applier.manifest.place(),
-            message=message,
+            message=f"its {cause}, and {reason}",
             changed_files=difference.changed_files,
             unrendered_appliers=[(self._tree, applier)],
         )
@@ -298,11 +297,6 @@ def _possible_difference(difference: ObjectDiff, consumer: AppliedObject) -> Obj
             changed_files=difference.changed_files,
         )
     return ObjectDiff(after=consumer, before=consumer, changed_files=difference.changed_files, blind_spot=blind_spot)
-
-
-def _describe_cause(difference: ObjectDiff) -> str:
-    verb = "may have changed" if difference.blind_spot else difference.change_description
-    return _without_hash_suffix(f"{difference.latest_object} {verb}")
 
 
 def _without_hash_suffix(text: str) -> str:

@@ -135,11 +135,11 @@ def find_entries_by_names(index: dict[str, list[T]], names: set[str]) -> Iterato
 
 def mentioned_names(resource: Object) -> set[str]:
     """Return the strings by which an object may name another one."""
-    return {
-        value
-        for path, value in walk_leaves(resource.root)
-        if isinstance(value, str) and path[0] not in ("metadata", "kind")
-    }
+    names = set()
+    for path, value in walk_leaves(resource.root):
+        if isinstance(value, str) and path[0] not in ("metadata", "kind"):
+            names.add(value)
+    return names
 
 
 def name_and_aliases(resource: Object) -> set[str]:
@@ -171,14 +171,15 @@ def changed_data_keys(difference: ObjectDiff) -> set[str] | None:
     """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
     if difference.blind_spot or difference.latest_object.kind not in ("ConfigMap", "Secret"):
         return None
+    changed_keys: set[str] = set()
     if difference.is_edit:
         new, old = difference.object_versions
-        # The path of a value is (field, key), such as ("data", "VERSION").
-        data_paths = [path for path in diff_leaves(new.root, old.root) if path[0] in _DATA_FIELDS]
-        return {str(path[1]) for path in data_paths if len(path) > 1}
+        for path in diff_leaves(new.root, old.root):
+            if path[0] in _DATA_FIELDS and len(path) > 1:  # as in ("data", "VERSION")
+                changed_keys.add(str(path[1]))
+        return changed_keys
 
     # The object is added or removed, so all its keys count.
-    changed_keys: set[str] = set()
     for field in _DATA_FIELDS:
         changed_keys.update(difference.latest_object.root.entries(field))
     return changed_keys or None  # a controller may add any key to an empty ConfigMap or Secret

@@ -19,7 +19,7 @@ from workflows.gitops.kustomize.generators import encrypted_files
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, ObjectChange, Tree
 
-AppliedId = tuple[int, int]
+_AppliedId = tuple[int, int]
 """The `id()` of an applier and of one of its objects. A name would not tell the two commits' versions apart."""
 
 
@@ -38,7 +38,7 @@ class _CauseIndex:
         self._git_range = git_range
         self._blind_spots_by_change = blind_spots_by_change
         self._change_by_applier: dict[Applier, ApplierChange] = {}
-        self._blind_spots_by_object: dict[AppliedId, BlindSpot] = {}
+        self._blind_spots_by_object: dict[_AppliedId, BlindSpot] = {}
         for change in applier_changes:
             for _, applier in change.applier_versions:
                 self._change_by_applier[applier] = change
@@ -56,9 +56,10 @@ class _CauseIndex:
         """Return why the object may differ in more than its manifests show, or None."""
         for applied in versions:
             applier, _ = applied
-            if blind_spot := self._blind_spots_by_object.get(_identity(applied)):
-                return blind_spot
-            if blind_spot := self._blind_spots_by_change.get(self._change_by_applier[applier]):
+            blind_spot = self._blind_spots_by_object.get(_identity(applied))
+            if blind_spot is None:
+                blind_spot = self._blind_spots_by_change.get(self._change_by_applier[applier])
+            if blind_spot:
                 return blind_spot
         return None
 
@@ -73,7 +74,7 @@ def find_differences(
     causes = _CauseIndex(git_range, applier_changes, blind_spots_by_change)
     new_appliers_by_key = {tracking_key(applier): applier for applier in git_range.after.appliers}
 
-    paired_ids = set[AppliedId]()
+    paired_ids = set[_AppliedId]()
     for pair in pair_with_base_objects(git_range.after, git_range.before):
         paired_ids.update((_identity(pair.after), _identity(pair.before)))
         yield from _compare_pair(pair, causes, new_appliers_by_key)
@@ -114,7 +115,7 @@ def _compare_pair(
         )
 
 
-def _identity(applied: AppliedObject) -> AppliedId:
+def _identity(applied: AppliedObject) -> _AppliedId:
     applier, resource = applied
     return id(applier), id(resource)
 

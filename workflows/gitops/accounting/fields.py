@@ -71,7 +71,7 @@ def walk_leaves(node: YamlNode, path: FieldPath = ()) -> Iterator[tuple[FieldPat
         yield from walk_leaves(child, (*path, key))
 
 
-def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]]:
+def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[object, object]]:
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
     new_leaves = dict(walk_leaves(new))
     old_leaves = dict(walk_leaves(old))
@@ -84,14 +84,14 @@ def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[Any, Any]
     return edits
 
 
-def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
+def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[object, object]]:
     """Return the edits without those that no controller acts on, such as a label of the user's own."""
     edits = diff_leaves(new.root, old.root)
-    return {path: values for path, values in edits.items() if not is_ignorable_edit(path, values)}
+    return {path: values for path, values in edits.items() if not _is_ignorable_edit(path, values)}
 
 
-def is_ignorable_edit(path: FieldPath, values: tuple[Any, Any]) -> bool:
-    """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
+def _is_ignorable_edit(path: FieldPath, values: tuple[object, object]) -> bool:
+    """`values` are the leaf's new and old value."""
     if is_label_or_annotation(path):
         return not _is_unpredictable_directive(str(path[-1]), values)
     if path[0] in _UNAPPLIED_FIELDS:
@@ -109,7 +109,7 @@ def is_label_or_annotation(path: FieldPath) -> bool:
     return parent_keys in (("metadata", "labels"), ("metadata", "annotations"))
 
 
-def _is_unpredictable_directive(key: str, values: tuple[Any, Any]) -> bool:
+def _is_unpredictable_directive(key: str, values: tuple[object, object]) -> bool:
     """Return whether editing this label or annotation may make a controller act in a way that `plan` cannot predict."""
     if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
         new_value, old_value = values
@@ -124,8 +124,7 @@ def _is_unpredictable_directive(key: str, values: tuple[Any, Any]) -> bool:
 def _parse_sync_options(annotation: object) -> set[str]:
     if not annotation:
         return set()
-    options = [option.strip() for option in str(annotation).split(",")]
-    return {option for option in options if option}
+    return {option.strip() for option in str(annotation).split(",")} - {""}
 
 
 def is_path_under(path: FieldPath, fields: Iterable[str]) -> bool:

@@ -1,7 +1,7 @@
 """Decide whether `plan` understands a difference in a Cluster API object or a host. By default it does not.
 
 Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
-harmless, or they may not know the field. This module tells those cases apart, using `EditedFields`. Any other edit
+harmless, or they may not know the field. This module tells those cases apart, using `_EditedFields`. Any other edit
 becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
 
 An `ObjectDiff` is one object that is added, edited or removed. It is *understood* if it is harmless, or if another
@@ -60,7 +60,7 @@ _MAX_KEYS_IN_MESSAGE = 8  # a message names a deeply nested field by only the st
 
 
 @dataclass
-class EditedFields:
+class _EditedFields:
     """Judges edited fields. The tree of the later commit, `after`, shows which templates are in use."""
 
     after: Tree
@@ -82,8 +82,9 @@ class EditedFields:
         if any(map(has_placeholder, values)) and not _is_template(new):
             return f"{field_name} has changed, and its value is filled in later"
         if path[0] == "metadata" and path[-1] == "namespace":
-            reason = "may move to another namespace, which deletes it in the old one"
-            return reason if _changes_namespace(difference) else None
+            if not _changes_namespace(difference):
+                return None
+            return "may move to another namespace, which deletes it in the old one"
         if is_replica_count and not all(_is_absent_or_integer(value) for value in values):
             return f"{field_name} has changed, and is not written as a whole number"
         if is_label_or_annotation(path) and not _is_metadata_understood(new, path):
@@ -199,8 +200,10 @@ class MachineChanges:
         if difference.after and self._existed_before(difference.after):
             return doubt_from_diff(difference, "is defined a second time, and the last one applied wins")
 
-        resource = difference.latest_object
-        is_understood = self._is_safe_to_add(resource) if difference.after else _is_safe_to_remove(resource)
+        if difference.after:
+            is_understood = self._is_safe_to_add(difference.latest_object)
+        else:
+            is_understood = _is_safe_to_remove(difference.latest_object)
         if is_understood:
             return None
         return doubt_from_diff(difference, f"{difference.change_description}, and plan does not evaluate that")
@@ -233,21 +236,27 @@ class MachineChanges:
         if (new.kind, new.name) in rolling_pools:  # no other field can do more than replace its machines
             return None
 
-        may_embed_pools = new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS)
-        edits = topology.diff_topology(new, old) if may_embed_pools else significant_edits(new, old)
+        if new.is_kind(CLUSTER) or new.is_kind(CLUSTER_CLASS):  # both may embed pools
+            edits = topology.diff_topology(new, old)
+        else:
+            edits = significant_edits(new, old)
         for path, values in edits.items():
             if reason := self._edited_fields.why_in_doubt(difference, path, values):
                 return doubt_from_diff(difference, reason, new.place(*path))
         return None
 
     @cached_property
-    def _edited_fields(self) -> EditedFields:
-        return EditedFields(self.after)
+    def _edited_fields(self) -> _EditedFields:
+        return _EditedFields(self.after)
 
     @cached_property
     def _lost_host_ids(self) -> set[int]:
         """The `id()` of each lost host. Losses and differences refer to the same objects of the earlier tree."""
-        return {id(host) for loss in self.host_losses for host in loss.hosts}
+        host_ids = set()
+        for loss in self.host_losses:
+            for host in loss.hosts:
+                host_ids.add(id(host))
+        return host_ids
 
     @cached_property
     def _new_cluster_names(self) -> set[str]:
@@ -283,9 +292,8 @@ def _is_cluster_edit_understood(new: Object, old: Object, path: FieldPath) -> bo
 
 def _referenced_group(cluster: Object, reference: str) -> str:
     """Return a reference's API group, which v1beta2 gives as `apiGroup` and v1beta1 in `apiVersion`."""
-    if group := cluster.root.text("spec", reference, "apiGroup"):
-        return group
-    return cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
+    group = cluster.root.text("spec", reference, "apiGroup")
+    return group or cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
 
 
 def _changes_namespace(difference: ObjectDiff) -> bool:

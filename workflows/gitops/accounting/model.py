@@ -69,10 +69,8 @@ class BlindSpot(NamedTuple):
 class ObjectDiff:
     """An object that is added, removed or edited, or that may be."""
 
-    after: AppliedObject | None
-    """The object and its applier in the later commit. None if the object is removed."""
-    before: AppliedObject | None
-    """The object and its applier in the earlier commit. None if the object is new."""
+    after: AppliedObject | None  # in the later commit; None if the object is removed
+    before: AppliedObject | None  # in the earlier commit; None if the object is new
     changed_files: Paths  # the changed files that may be the cause
     blind_spot: BlindSpot | None = None
     """Why the object may differ in more than its manifests show. None if they show the whole change."""
@@ -119,15 +117,13 @@ class Doubt:
     subject_name: str  # the object, applier or file that the plan lists as unread
     location: SourceLocation
     message: str
-    changed_files: Paths
-    """The changed files that may be the cause. They get the status `UNREAD`."""
+    changed_files: Paths  # the changed files that may be the cause; they get the status `UNREAD`
     affected_object: Object | None = None
     """For a doubt from a blind spot, the object that may differ. The subject is then an applier or a file."""
     cluster_key: ClusterKey = ANY_CLUSTER
     is_always_reported: bool = False
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
-    finding: VerifyFinding | None = None
-    """The finding to print for this doubt. If None, a generic warning is printed."""
+    finding: VerifyFinding | None = None  # what to print for this doubt; if None, a generic warning is printed
     unrendered_appliers: Sequence[TreeApplier] = ()
     """The appliers that may apply objects which were not rendered. Empty for other kinds of doubt."""
 

@@ -100,8 +100,11 @@ def _index_by_invocation_word(repo_paths: dict[str, str]) -> dict[str, list[str]
 
 def _deploys(text: str, machine_inputs: set[str]) -> bool:
     """Return whether a program names a deployment tool, Cluster API, or a file from which machines are built."""
-    names_tool = _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text)
-    return bool(names_tool) or _mentions_any_path(text, machine_inputs)
+    if _DEPLOY_TOOLS.search(text) or MACHINE_KEYWORDS.search(text):
+        return True
+    # A program that mentions such a file may rewrite or apply it with any tool.
+    without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
+    return not machine_inputs.isdisjoint(_PATH.findall(without_roots))
 
 
 def _find_callers(callees: dict[str, list[str]]) -> dict[str, list[str]]:
@@ -142,12 +145,6 @@ def _machine_inputs(tree: Tree, repo_paths: dict[str, str]) -> set[str]:
     for path in paths & repo_paths.keys():
         machine_inputs.update(path_prefixes(repo_paths[path]))
     return machine_inputs - {"."}
-
-
-def _mentions_any_path(text: str, machine_inputs: set[str]) -> bool:
-    """Return whether a program mentions one of these paths. If so, it may rewrite or apply it with any tool."""
-    without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
-    return not machine_inputs.isdisjoint(_PATH.findall(without_roots))
 
 
 def _invocation_word(repo_path: str) -> str | None:

@@ -204,8 +204,11 @@ def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tupl
     """
     new_by_identity = _by_identity(after)
     old_by_identity = _by_identity(before)
-    only_in_old = [applier for key, applier in old_by_identity.items() if key not in new_by_identity]
-    unpaired = group_pairs((tracking_key(applier), applier) for applier in only_in_old)
+    unpaired: dict[tuple[str, str], list[Applier]] = {}
+    for key, applier in old_by_identity.items():
+        if key not in new_by_identity:
+            unpaired.setdefault(tracking_key(applier), []).append(applier)
+
     for key, applier in new_by_identity.items():
         namesakes = unpaired.get(tracking_key(applier))
         if key in old_by_identity:

@@ -85,7 +85,7 @@ KNOWN_CLASS_FIELDS = (
 """The fields of a ClusterClass whose change replaces no machine, or is reported by another part of `plan`."""
 
 
-def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[Any, Any]]:
+def diff_topology(new: Object, old: Object) -> dict[FieldPath, tuple[object, object]]:
     """Return the new and old value of each changed field of a Cluster or a ClusterClass.
 
     Pools are matched by name, so reordering them is no change. Pools that only one version has are left out.
@@ -169,14 +169,12 @@ def find_class_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[O
         old_inputs = _rollout_inputs(TopologyCluster(before, old_applier, old_cluster))
         changed_inputs = [key for key in new_inputs | old_inputs if _has_input_changed(key, new_inputs, old_inputs)]
         if changed_inputs:
-            message = f"{changed_inputs[0]} has changed, and plan does not evaluate that"
-            cluster_key = cluster_key_of(after, pair.after)
             doubt = Doubt(
                 subject_name=str(cluster),
                 location=cluster.place("spec"),
-                message=message,
+                message=f"{changed_inputs[0]} has changed, and plan does not evaluate that",
                 changed_files=frozenset(),  # the caller finds them from the objects
-                cluster_key=cluster_key,
+                cluster_key=cluster_key_of(after, pair.after),
                 is_always_reported=True,
             )
             yield doubt, [cluster, *find_class_objects(after, applier, cluster)]
@@ -205,10 +203,11 @@ def _rollout_inputs(revision: TopologyCluster) -> _Inputs:
 def _topology_inputs(revision: TopologyCluster, topology_spec: YamlNode) -> _Inputs:
     """Return the unevaluated parts of `spec.topology` and of its class, by the name that a message gives them."""
     cluster_class = topology.find_cluster_class(revision.tree, revision.applier, revision.cluster)
-    inputs = {"topology.variables": plain_value_at(topology_spec, "variables")}
-    inputs["topology.controlPlane"] = [
-        plain_value_at(topology_spec, "controlPlane", key) for key in ("variables", "rollout")
-    ]
+    control_plane_inputs = [plain_value_at(topology_spec, "controlPlane", key) for key in ("variables", "rollout")]
+    inputs: _Inputs = {
+        "topology.variables": plain_value_at(topology_spec, "variables"),
+        "topology.controlPlane": control_plane_inputs,
+    }
 
     # `find_replaced_pools` predicts an upgrade only if it can reconstruct the control plane from the class.
     if not any(topology.derive_control_plane(revision.tree, revision.applier, revision.cluster)):

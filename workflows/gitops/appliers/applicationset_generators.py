@@ -54,7 +54,6 @@ def evaluate_generator(generator: YamlNode, inherited: TemplateValues, context: 
 
 
 def _matches_selector(selector: YamlNode, parameters: TemplateValues) -> bool:
-    """Return whether the parameters match the generator's label selector."""
     expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
     for entry in selector.items("matchExpressions"):
         expressions.append((entry.text("key"), entry.text("operator"), entry.items("values")))
@@ -73,16 +72,14 @@ def _matches_selector(selector: YamlNode, parameters: TemplateValues) -> bool:
 def _evaluate_without_selector(
     generator: YamlNode, inherited: TemplateValues, context: RenderContext
 ) -> list[TemplateValues]:
-    """Return the generator's parameter sets, before its selector filters them."""
     generator = generator.map_scalars(partial(fill_placeholders, values=inherited))
-    if (list_generator := generator.at("list")) is not None:
+    if list_generator := generator.at("list"):
         return _evaluate_list(list_generator, context)
-    if (git := generator.at("git")) is not None:
-        is_local = context.is_this_repository(git.text("repoURL"))
-        return _evaluate_git_generator(git, context) if is_local else _unknown_parameters()
-    if (matrix := generator.at("matrix")) is not None:
+    if git := generator.at("git"):
+        return _evaluate_git_generator(git, context)
+    if matrix := generator.at("matrix"):
         return _evaluate_matrix(matrix.items("generators"), context)
-    if (merge := generator.at("merge")) is not None:
+    if merge := generator.at("merge"):
         return _evaluate_merge(merge, context)
     return _unknown_parameters()
 
@@ -117,9 +114,8 @@ def _evaluate_matrix(generators: list[YamlNode], context: RenderContext) -> list
     for generator in generators:
         extended: list[TemplateValues] = []
         for inherited in combinations:
-            extended += [
-                _deep_merge(parameters, inherited) for parameters in evaluate_generator(generator, inherited, context)
-            ]
+            for parameters in evaluate_generator(generator, inherited, context):
+                extended.append(_deep_merge(parameters, inherited))
             check_application_limit(extended)
         combinations = extended
     return combinations
@@ -131,11 +127,7 @@ def check_application_limit(applications: Sized) -> None:
 
 
 def _evaluate_merge(merge: YamlNode, context: RenderContext) -> list[TemplateValues]:
-    """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
-
-    Each set of the first child generator is merged with the other children's sets that have the same values for
-    `mergeKeys`.
-    """
+    """Merge each set of the first child generator with the other children's sets that have the same `mergeKeys`."""
     merge_keys = [str(key.value) for key in merge.items("mergeKeys")]
     per_generator = [evaluate_generator(generator, {}, context) for generator in merge.items("generators")]
     if not per_generator:
@@ -157,7 +149,6 @@ def _merge_matching(
 
 
 def _deep_merge(base: TemplateValues, override: TemplateValues) -> TemplateValues:
-    """Merge `override` over `base` recursively."""
     merged = base | override
     for key, value in override.items():
         if isinstance(value, dict) and isinstance(base.get(key), dict):
@@ -166,13 +157,13 @@ def _deep_merge(base: TemplateValues, override: TemplateValues) -> TemplateValue
 
 
 def _evaluate_git_generator(generator: YamlNode, context: RenderContext) -> list[TemplateValues]:
-    """Return the parameter sets of a git generator that reads this repository."""
+    if not context.is_this_repository(generator.text("repoURL")):
+        return _unknown_parameters()
     read_parameter_sets = _directory_parameters if generator.items("directories") else _file_parameters
     return [_with_generator_values(parameters, generator) for parameters in read_parameter_sets(generator, context)]
 
 
 def _directory_parameters(generator: YamlNode, context: RenderContext) -> Iterator[TemplateValues]:
-    """Yield the template parameters for each folder that a git directory generator selects."""
     included, excluded = _split_patterns(generator.items("directories"))
     excluded_folders = set(_folders_matching(excluded, context))
     for path in dict.fromkeys(_folders_matching(included, context)):
@@ -215,8 +206,13 @@ def _matching_repo_path(local_path: str, patterns: list[str], context: RenderCon
 
 def _split_patterns(entries: list[YamlNode]) -> tuple[list[str], list[str]]:
     """Split a git generator's path patterns into two lists: included and excluded."""
-    included = [entry.text("path") for entry in entries if entry.text("exclude") != "True"]
-    excluded = [entry.text("path") for entry in entries if entry.text("exclude") == "True"]
+    included = []
+    excluded = []
+    for entry in entries:
+        if entry.text("exclude") == "True":
+            excluded.append(entry.text("path"))
+        else:
+            included.append(entry.text("path"))
     return included, excluded
 
 
@@ -242,10 +238,9 @@ def _path_parameters(generator: YamlNode, path: str, filename: str | None = None
 
 def _with_generator_values(parameters: TemplateValues, generator: YamlNode) -> TemplateValues:
     """Add the generator's own `values` to a parameter set. They may refer to the other parameters."""
-    extra = {
-        key: _format_value(fill_placeholders(node, parameters).value)
-        for key, node in generator.entries("values").items()
-    }
+    extra = {}
+    for key, node in generator.entries("values").items():
+        extra[key] = _format_value(fill_placeholders(node, parameters).value)
     return {**parameters, "values": extra} if extra else parameters
 
 
@@ -267,7 +262,7 @@ def _resolve_placeholder(match: re.Match[str], values: TemplateValues, path: str
     return _format_value(value)
 
 
-def _look_up(values: Any, path: str) -> Any:
+def _look_up(values: object, path: str) -> object:
     """Look up a path such as `a.b` or `a[0]`, or a literal key with dots. Return None if it is absent."""
     if isinstance(values, dict) and path in values:
         return values[path]
@@ -285,5 +280,5 @@ def _look_up(values: Any, path: str) -> Any:
     return current
 
 
-def _format_value(value: Any) -> str:
+def _format_value(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)

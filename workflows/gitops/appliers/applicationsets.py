@@ -42,7 +42,7 @@ RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
 
 
-class RenderOption(NamedTuple):
+class _RenderOption(NamedTuple):
     """An option such as `kustomize` or `helm`, in a source of the template."""
 
     key_path: KeyPath
@@ -50,8 +50,6 @@ class RenderOption(NamedTuple):
 
 
 class _UnresolvedPart(NamedTuple):
-    """A part of an ApplicationSet that cannot be evaluated offline."""
-
     place: SourceLocation
     description: str
 
@@ -109,7 +107,8 @@ def _render_template(
         applier.guessed_app_id = f"{app_set.name} {number}"
 
     unresolved = list(_unresolved_parts(app_set, unresolved_options))
-    applier.external_source_description = unresolved[0].description if unresolved else ""
+    if unresolved:
+        applier.external_source_description = unresolved[0].description
     return _GeneratedApplication(applier, unresolved)
 
 
@@ -127,7 +126,7 @@ def _templates_with_parameters(app_set: Object, context: RenderContext) -> list[
     return pairs
 
 
-def _unresolved_parts(app_set: Object, unresolved_options: list[RenderOption]) -> Iterator[_UnresolvedPart]:
+def _unresolved_parts(app_set: Object, unresolved_options: list[_RenderOption]) -> Iterator[_UnresolvedPart]:
     for option in unresolved_options:
         name = option.key_path[-1]
         yield _UnresolvedPart(option.node.place, f"{name} of its template has values that are not in this tree")
@@ -150,7 +149,9 @@ def _report_as_errors(app_set: Object, application: _GeneratedApplication) -> No
 
 
 def _as_external_sources(app_set: Object, generated: list[_GeneratedApplication]) -> Iterator[ExternalSource]:
-    parts = [part for application in generated for part in application.unresolved]
+    parts: list[_UnresolvedPart] = []
+    for application in generated:
+        parts += application.unresolved
     for place, description in dict.fromkeys(parts):
         yield ExternalSource(app_set, description, YamlNode(None, place), next_command=_generate_command(app_set))
 
@@ -162,18 +163,18 @@ def _source_key_paths(template: YamlNode) -> Iterator[KeyPath]:
         yield "spec", "sources", number
 
 
-def _find_unresolved_options(template: YamlNode) -> list[RenderOption]:
+def _find_unresolved_options(template: YamlNode) -> list[_RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
-    options: list[RenderOption] = []
+    options: list[_RenderOption] = []
     for source in _source_key_paths(template):
         for key in RENDER_OPTION_KEYS:
             node = template.at(*source, key)
             if node and PLACEHOLDER_PATTERN.search(json.dumps(node.to_python())):
-                options.append(RenderOption((*source, key), node))
+                options.append(_RenderOption((*source, key), node))
     return options
 
 
-def _without_options(template: YamlNode, options: list[RenderOption]) -> YamlNode:
+def _without_options(template: YamlNode, options: list[_RenderOption]) -> YamlNode:
     for option in options:
         null = YamlNode(None, option.node.place)
         template = _replace_at(template, option.key_path, null)

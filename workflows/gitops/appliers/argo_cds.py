@@ -73,8 +73,6 @@ class ArgoCdInstance:
 
 
 class ArgoCdInstances:
-    """The Argo CD instances that a GitOps repository configures."""
-
     def __init__(self, appliers: list[Applier], documents: list[YamlNode], raw_objects: list[Object]) -> None:
         self._appliers = appliers
         self._definitions_cache: dict[tuple[ArgoCdInstance | None, str], list[YamlNode]] = {}
@@ -82,9 +80,8 @@ class ArgoCdInstances:
         raw_config_maps = [resource for resource in raw_objects if _is_argocd_cm(resource)]
         self.instances: list[ArgoCdInstance] = []
         for applier in appliers:
-            self.instances += [
-                ArgoCdInstance(applier, config_map) for config_map in _find_config_maps(applier, raw_config_maps)
-            ]
+            for config_map in _find_config_maps(applier, raw_config_maps):
+                self.instances.append(ArgoCdInstance(applier, config_map))
 
         instance_files: set[str] = set()
         if len(self.instances) > 1:  # the files of one instance must not configure another
@@ -150,12 +147,15 @@ class ArgoCdInstances:
             return True
 
         # A chart that is not rendered may read any values file, but no manifest or patch.
-        may_have_unrendered_chart = bool(applier.external_source_description) or any(
-            build.is_partial for build in applier.builds
-        )
-        documents = [document for document in self._shared_documents if document.place.path == path]
-        is_values_file = not any(document.at("kind") or document.at("data") for document in documents)
-        return may_have_unrendered_chart and is_values_file
+        if applier.external_source_description or any(build.is_partial for build in applier.builds):
+            return self._is_values_file(path)
+        return False
+
+    def _is_values_file(self, path: str) -> bool:
+        for document in self._shared_documents:
+            if document.place.path == path and (document.at("kind") or document.at("data")):
+                return False
+        return True
 
     @cached_property
     def _deployed_files(self) -> set[str]:

@@ -148,7 +148,7 @@ def _build_source(app: Object, source: YamlNode, spec: YamlNode, context: Render
     plugin_name = plugin.text("name") or "that Argo CD finds"
     message = f"the plugin {plugin_name} may change what is in {folder}"
     findings = build.findings + _unsupported_feature_errors(build, app, plugin, message)
-    if not any(resource.is_checked_kind for resource in build.objects):
+    if not build.has_checked_objects:
         description = f"what a plugin makes of {path}"
         context.external_sources.append(ExternalSource(app, description, plugin, _format_verify_command(app)))
     return replace(build, findings=findings, is_rendered_by_plugin=True)
@@ -174,7 +174,6 @@ def _merge_patch(base: YamlNode, patch: YamlNode) -> YamlNode:
 
 
 def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, context: RenderContext) -> Build:
-    """Render the source's local folder as a Helm chart, a kustomization or plain files."""
     source_type = _source_type(source, folder, context)
     if source_type == "helm" and folder in context.charts.folders:
         context.charts.used_folders.add(folder)
@@ -184,7 +183,7 @@ def _render_source(app: Object, source: YamlNode, spec: YamlNode, folder: str, c
         return context.kustomize_builder.build(folder, overrides, command=_format_manifests_command(app))
 
     build = _build_directory(app, source, folder, context)
-    if source_type == "kustomize" and any(resource.is_checked_kind for resource in build.objects):
+    if source_type == "kustomize" and build.has_checked_objects:
         message = f"{folder} has no kustomization.yaml, and these options are for one"
         build.findings.append(make_error("build", app, source.value[source_type].place, message))
     return build
@@ -259,9 +258,9 @@ def _invalid_manifest_errors(path: str, context: RenderContext) -> Iterator[Veri
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
     files.
     """
-    errors = [
-        replace(finding, severity=Severity.ERROR) for finding in context.document_cache.findings_by_path.get(path, [])
-    ]
+    errors = []
+    for finding in context.document_cache.findings_by_path.get(path, []):
+        errors.append(replace(finding, severity=Severity.ERROR))
     for document in context.document_cache.read_documents(path) or []:
         missing_keys = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if missing_keys and document.at("metadata"):
@@ -305,8 +304,10 @@ def _matches_glob(pattern: str, path: str) -> bool:
     # "*.{yaml,yml}" gives [["*."], ["yaml", "yml"], [""]].
     alternatives_by_part = []
     for part in _BRACED_LIST.split(pattern):
-        alternatives = part[1:-1].split(",") if part.startswith("{") else [part]
-        alternatives_by_part.append(alternatives)
+        if part.startswith("{"):
+            alternatives_by_part.append(part[1:-1].split(","))
+        else:
+            alternatives_by_part.append([part])
 
     if prod(map(len, alternatives_by_part)) > MAX_GLOB_EXPANSIONS:
         raise YamlLimitExceeded(f"{MAX_GLOB_EXPANSIONS:,} choices in one pattern")
@@ -324,7 +325,7 @@ def _read_helm_release(
     values = source.at("helm", "valuesObject")
     texts.append(serialize_values(values) if values else source.text("helm", "values"))
 
-    settings = tuple(map(_format_set_argument, source.items("helm", "parameters")))
+    set_arguments = tuple(map(_format_set_argument, source.items("helm", "parameters")))
     namespace = source.text("helm", "namespace") or spec.text("destination", "namespace")
     name = source.text("helm", "releaseName") or app.name
     paths = tuple(path for _, path in files if path)
@@ -333,7 +334,7 @@ def _read_helm_release(
         namespace,
         values_texts=tuple(filter(None, texts)),
         node=source,
-        set_arguments=settings,
+        set_arguments=set_arguments,
         values_files=paths,
     )
 

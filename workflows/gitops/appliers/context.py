@@ -33,8 +33,6 @@ FLUX_BOOTSTRAP_SOURCE = "flux-system"  # the name of the source that `flux boots
 
 
 class _NameIndex(NamedTuple):
-    """A lookup table for one list of objects."""
-
     objects: list[Object]  # kept so that Python does not reuse the list's `id()`, by which the index is cached
     by_kind_and_name: dict[tuple[str, str], list[Object]]
 
@@ -44,16 +42,13 @@ class RenderContext:
     """What the readers of Argo CD and Flux objects know about the repository, and what they could not read."""
 
     document_cache: DocumentCache
-    manifest_paths: list[str]
-    """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
+    manifest_paths: list[str]  # the files that may contain manifests, except those of Helm charts
     file_paths: list[str]  # all YAML, JSON and Jsonnet files
     repo_paths: RepoPaths
     kustomize_builder: KustomizeBuilder
-    flux_builder: KustomizeBuilder
-    """The kustomize builder for Flux Kustomizations, which allows references to files anywhere in the repository."""
+    flux_builder: KustomizeBuilder  # for Flux, which allows references to files anywhere in the repository
     charts: Charts
-    all_objects: list[Object]
-    """They are searched for Flux and Argo CD sources, and for ConfigMaps and Secrets that supply values."""
+    all_objects: list[Object]  # searched for sources, and for ConfigMaps and Secrets that supply values
     folder: str  # the folder being verified
     external_sources: list[ExternalSource] = field(default_factory=list)
     """The sources that could not be read because they are outside this repository, such as remote charts."""
@@ -94,9 +89,7 @@ class RenderContext:
     @cached_property
     def pinned_source_keys(self) -> set[tuple[str, str]]:
         """Return the (kind, name) of each Flux source whose content may differ from this checkout."""
-        return {
-            (resource.kind, resource.name) for resource in self._flux_sources() if _may_differ_from_checkout(resource)
-        }
+        return {(source.kind, source.name) for source in self._flux_sources() if _may_differ_from_checkout(source)}
 
     @cached_property
     def ignore_patterns(self) -> dict[tuple[str, str], str]:
@@ -229,4 +222,5 @@ def _repo_urls(resource: Object) -> Iterator[str]:
     """Yield the repository URLs of an Application or of an ApplicationSet's template."""
     for spec_path in (("spec",), ("spec", "template", "spec")):
         yield resource.root.text(*spec_path, "source", "repoURL")
-        yield from (source.text("repoURL") for source in resource.root.items(*spec_path, "sources"))
+        for source in resource.root.items(*spec_path, "sources"):
+            yield source.text("repoURL")

@@ -24,6 +24,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
+from itertools import chain
 from typing import NamedTuple
 
 from workflows.gitops.appliers import applicationsets, argocd, flux, helm_releases
@@ -91,7 +92,7 @@ def find_gitops_appliers(entry_points: list[Applier], context: RenderContext) ->
 
     renderer = _ApplierRenderer(context)
     walks = _walk_from_roots(uses, renderer)
-    context.external_sources = renderer.external_sources(use for walk in walks for use in walk.uses)
+    context.external_sources = renderer.external_sources(chain.from_iterable(walk.uses for walk in walks))
     return list(_prefix_management_clusters([walk.root for walk in walks]))
 
 
@@ -104,8 +105,6 @@ class _Parent(NamedTuple):
 
 @dataclass(frozen=True)
 class _RenderedUse:
-    """The cached result of rendering one `_ApplierUse`."""
-
     use: _ApplierUse  # kept so that Python does not reuse the object IDs in the cache key
     appliers: list[_Parent]
     external_sources: list[ExternalSource]
@@ -122,12 +121,7 @@ class _ApplierRenderer:
         self._cache: dict[tuple[int, int], _RenderedUse] = {}
 
     def render(self, use: _ApplierUse) -> list[_Parent]:
-        """Render one Application, ApplicationSet, Kustomization or HelmRelease.
-
-        Return it paired with the nested objects of these four kinds that it deploys. For an ApplicationSet, return one
-        pair for each Application that it generates. Raises YamlLimitExceeded if the repository has too many such
-        objects.
-        """
+        """Return one result, or one for each Application of an ApplicationSet. Raises YamlLimitExceeded."""
         key = use.cache_key
         if key not in self._cache:
             if len(self._cache) == MAX_APPLIERS:
@@ -223,12 +217,10 @@ def _prefix_management_clusters(roots: list[RootApplier]) -> Iterator[Applier]:
     for root, management_cluster_id in assign_management_clusters(roots).items():
         root_folder = management_cluster_id or root.folder
         for applier in root.appliers:
-            destination = f"{management_cluster_id} {applier.destination_cluster_id}"
-            controller_cluster = f"{management_cluster_id} {applier.controller_cluster_id}"
             yield replace(
                 applier,
-                destination_cluster_id=destination,
-                controller_cluster_id=controller_cluster,
+                destination_cluster_id=f"{management_cluster_id} {applier.destination_cluster_id}",
+                controller_cluster_id=f"{management_cluster_id} {applier.controller_cluster_id}",
                 root_folder=root_folder,
             )
 

@@ -72,7 +72,6 @@ class SourceRef(NamedTuple):
 
 
 def render_kustomization(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
-    """Render a Flux Kustomization, and return it together with the objects that it applies."""
     path = manifest.root.text("spec", "path") or "."
     return Applier(
         f"Kustomization {manifest.name}",
@@ -106,8 +105,10 @@ def _build_path(manifest: Object, path: str, siblings: list[Object], context: Re
         if failed_build:
             return [failed_build]
 
-    if _uses_this_repository(manifest, path, context) and (folder := context.repo_paths.find_folder(path)):
-        return [_build_folder(manifest, folder, siblings, context)]
+    if _uses_this_repository(manifest, path, context):
+        folder = context.repo_paths.find_folder(path)
+        if folder:
+            return [_build_folder(manifest, folder, siblings, context)]
 
     source_label = f"{source.kind} {source.name}".strip() or "another source"
     source_node = manifest.root.find_nearest("spec", "sourceRef")[0]
@@ -238,11 +239,8 @@ def _resource_for(path: str, folder: str, context: RenderContext) -> str:
 
 
 def _substitute_variables(manifest: Object, build: Build, siblings: list[Object], context: RenderContext) -> None:
-    """Apply Flux's `postBuild` variables to `build` in place, and add a finding for each that cannot be resolved."""
-    value_sources = [
-        (entry, context.find_values_source(entry, manifest, siblings))
-        for entry in manifest.root.items("spec", "postBuild", "substituteFrom")
-    ]
+    entries = manifest.root.items("spec", "postBuild", "substituteFrom")
+    value_sources = [(entry, context.find_values_source(entry, manifest, siblings)) for entry in entries]
     variables = PostBuildVariables(manifest.root, value_sources)
     if manifest.root.at("spec", "postBuild"):
         build.unsubstituted_objects = build.objects
@@ -259,8 +257,7 @@ def _report_variable_problems(manifest: Object, build: Build, variables: PostBui
         build.findings.append(make_error("build", manifest, node.place, message))
 
     # An unset variable is only a warning in a build without Clusters, pools or other kinds that `verify` checks.
-    has_checked_objects = any(resource.is_checked_kind for resource in build.objects)
-    make_finding = make_error if has_checked_objects else make_warning
+    make_finding = make_error if build.has_checked_objects else make_warning
     for name, node in variables.unset_nodes_by_name.items():
         message = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
         build.findings.append(make_finding("build", manifest, node.place, message))

@@ -18,10 +18,7 @@ from workflows.yamls.located import YamlNode
 
 
 def render_helm_release(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:
-    """Render a Flux HelmRelease, and return it together with the objects that it would deploy.
-
-    A chart from outside this repository is not rendered, and is only recorded in `context.external_sources`.
-    """
+    """A chart from outside this repository is not rendered, but only recorded in `context.external_sources`."""
     namespace = manifest.root.text("spec", "targetNamespace") or manifest.namespace
     # Flux has two ways to name a chart. If both are missing, the report points to the HelmRelease itself.
     chart_ref = manifest.root.at("spec", "chart", "spec") or manifest.root.at("spec", "chartRef") or manifest.root

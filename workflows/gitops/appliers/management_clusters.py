@@ -32,8 +32,6 @@ _MANAGEMENT_CLUSTER = ""  # the destination that stands for the management clust
 
 
 class _DeployedObject(NamedTuple):
-    """Identifies an object in one cluster."""
-
     destination: str  # the ID of the cluster
     key: ObjectKey
 
@@ -48,7 +46,7 @@ class RootApplier:
     manifest: Object
     folder: str
     entry_point_path: str  # the file or kustomization folder that a user passes to `kubectl apply`
-    appliers: list[Applier]  # This Application or Kustomization, and all those that it deploys directly or indirectly
+    appliers: list[Applier]  # itself, and all those that it deploys directly or indirectly
     has_children: bool  # whether it deploys further Applications, Kustomizations or HelmReleases
 
 
@@ -85,9 +83,9 @@ def _cluster_ids(folder: str, roots_by_entry_point: dict[str, list[RootApplier]]
     """
     if len(roots_by_entry_point) == 1:
         return dict.fromkeys(roots_by_entry_point, folder)
-    all_definitions = {
-        entry_point: dict(_definitions(roots)) for entry_point, roots in sorted(roots_by_entry_point.items())
-    }
+    all_definitions = {}
+    for entry_point, roots in sorted(roots_by_entry_point.items()):
+        all_definitions[entry_point] = dict(_definitions(roots))
     if not _have_clashing_singletons(list(all_definitions.values())):
         return dict.fromkeys(roots_by_entry_point, folder)
     return _separate_clashes(folder, all_definitions)

@@ -37,8 +37,7 @@ class Applier:
     default_namespace: str = ""  # for objects that specify none
     destination_cluster_id: str = ""
     """Equal values mean the same cluster, but different values do not prove different clusters."""
-    controller_cluster_id: str = ""
-    """An identifier of the cluster that contains this Argo CD or Flux object and runs its controller."""
+    controller_cluster_id: str = ""  # the cluster that contains this Argo CD or Flux object and runs its controller
     is_deployed: bool = True
     """Whether `verify` treats these manifests as deployed, rather than as unused files.
 
@@ -100,7 +99,6 @@ class Applier:
 
     @property
     def flux_manifest(self) -> Object | None:
-        """Return the Flux Kustomization or HelmRelease that applies these objects, or None if there is none."""
         return self.manifest if self.gitops_engine in (Engine.FLUX, Engine.HELM) else None
 
     @property

@@ -24,11 +24,10 @@ class RepoPaths:
     ) -> None:
         self._real_verified_folder = os.path.realpath(folder)
         self._verified_folder = os.path.normpath(folder)
-        ancestors = [
-            os.path.normpath(f"{self._real_verified_folder}/{'../' * levels}") for levels in range(MAX_PARENT_LEVELS)
-        ]
         self._repo_root = repo_root
-        self._candidate_roots = [repo_root, *ancestors] if repo_root else ancestors
+        self._candidate_roots = [repo_root] if repo_root else []
+        for levels in range(MAX_PARENT_LEVELS):
+            self._candidate_roots.append(os.path.normpath(f"{self._real_verified_folder}/{'../' * levels}"))
         self.remote_urls = {normalize_repo_url(url) for url in remote_urls}
 
         self._local_folders: dict[str, str] = {}
@@ -74,7 +73,7 @@ class RepoPaths:
             matches = []
             for real_path, folder in self._local_folders.items():
                 repo_path = os.path.relpath(real_path, root)
-                if matches_go_glob(repo_path, pattern):
+                if _matches_go_glob(repo_path, pattern):
                     matches.append((repo_path, folder))
             if matches:
                 return sorted(matches)
@@ -89,7 +88,7 @@ class RepoPaths:
         return None
 
 
-def matches_go_glob(path: str, pattern: str) -> bool:
+def _matches_go_glob(path: str, pattern: str) -> bool:
     """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
     names = path.split("/")
     # Go negates a character class with `^`, and fnmatch with `!`.

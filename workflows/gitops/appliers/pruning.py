@@ -73,7 +73,9 @@ def _predict_flux_pruning(item: Object, before: Object, after: Object | None) ->
         deletes = any(_has_pruning_enabled(kustomization) for kustomization in (before, after))
     else:
         deletes = _deletes_its_objects(before)
-    return PruneOutcome.DELETED if deletes and not _is_kept_by_flux(item) else PruneOutcome.KEPT
+    if deletes and not _is_kept_by_flux(item):
+        return PruneOutcome.DELETED
+    return PruneOutcome.KEPT
 
 
 def _deletes_its_objects(kustomization: Object) -> bool:
@@ -94,11 +96,12 @@ def _predict_argo_cd_cascade(item: Object, application: Object) -> PruneOutcome:
     # Argo CD honors Helm's annotation too, and leaves CRDs out of a cascading deletion.
     if _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition" or "Delete=false" in _sync_options(item):
         return PruneOutcome.KEPT
-    return PruneOutcome.ON_REQUEST if "Delete=confirm" in _sync_options(item) else PruneOutcome.DELETED
+    if "Delete=confirm" in _sync_options(item):
+        return PruneOutcome.ON_REQUEST
+    return PruneOutcome.DELETED
 
 
 def _predict_argo_cd_pruning(item: Object, before: Object, after: Object) -> PruneOutcome:
-    """Return what Argo CD does with an object that left its Application."""
     is_automatic = _prunes_automatically(before) or _prunes_automatically(after)
     if "Prune=false" in _sync_options(item):
         return PruneOutcome.KEPT

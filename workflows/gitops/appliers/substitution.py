@@ -61,8 +61,7 @@ class PostBuildVariables:
         self.uncertain_names: set[str] = set()
         """The variables of checked objects that an unreadable `substituteFrom` source, such as a Secret, may set."""
         self.invalid_nodes: list[YamlNode] = []  # strings with invalid variable syntax, on which Flux fails
-        self.unset_nodes_by_name: dict[str, YamlNode] = {}
-        """Variables without a value or a default, and where each is first used."""
+        self.unset_nodes_by_name: dict[str, YamlNode] = {}  # the first use of each without a value or a default
         self.unresolved_object_keys: set[ObjectKey] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
 
@@ -149,7 +148,9 @@ def _apply_string_function(value: str, function: str, argument: str) -> str:
         return _substring(value, start, length)
     if function[0] == "/":
         old, _, new = argument.partition("/")
-        return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
+        if function == "//":
+            return value.replace(old, new)
+        return value.replace(old, new, 1)
 
     lengths = list(range(1, len(value) + 1))
     if function in ("##", "%%"):  # longest match instead of shortest

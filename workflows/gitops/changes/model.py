@@ -28,15 +28,11 @@ ANY_CLUSTER = ClusterKey(destination="", namespace="", cluster_name="")
 class PoolChange:
     """A pool whose machines a commit replaces."""
 
-    cluster_name: str
-    """The name of the pool's Cluster. Empty if the manifest does not specify it."""
+    cluster_name: str  # empty if the manifest does not specify it
     namespace: str
-    pool: Pool
-    """The pool after the commit, with only the fields that can be read from its manifest."""
-    old_version: str
-    """The pool's Kubernetes version before the commit."""
-    reasons: tuple[str, ...]
-    """A description of each changed field. Only the path is given if the value may be secret."""
+    pool: Pool  # after the commit, with only the fields that can be read from its manifest
+    old_version: str  # the Kubernetes version before the commit
+    reasons: tuple[str, ...]  # each changed field; only its path if the value may be secret
     is_topology_version_only: bool = False
     """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
     successor: Successor | None = field(default=None, compare=False, repr=False)
@@ -50,19 +46,15 @@ class PoolReduction:
     kind: str
     name: str
     scope: Scope
-    machine_count: int | None
-    """The pool's current number of machines. None if its manifest leaves that to an autoscaler."""
+    machine_count: int | None  # the current number; None if the manifest leaves it to an autoscaler
     remaining_count: int | None
     """The number of machines that will remain.
 
     None if the commit removes the pool's manifest, but Argo CD or Flux will not delete (prune) the pool.
     """
-    reason: str
-    """The cause as the plan prints it, such as `replicas 5 → 3`."""
-    deletes_pool: bool = False
-    """True if the pool itself is deleted, not just scaled down."""
-    drops_cluster: bool = False
-    """True if the commit also drops the pool's Cluster from the manifests."""
+    reason: str  # the cause as the plan prints it, such as `replicas 5 → 3`
+    deletes_pool: bool = False  # the pool itself is deleted, not just scaled down
+    drops_cluster: bool = False  # the commit also drops the pool's Cluster from the manifests
     is_from_topology: bool = False
     """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
     is_teardown: bool = False

@@ -46,7 +46,6 @@ class _DeclaredPool(NamedTuple):
     replicas: int | None  # None if the manifest does not determine the number
 
     def deletion(self, reason: str) -> PoolReduction:
-        """Describe the deletion of the pool itself, with all its machines."""
         return replace(self.reduction(remaining_count=0, reason=reason), deletes_pool=True)
 
     def reduction(self, remaining_count: int | None, reason: str) -> PoolReduction:

@@ -67,7 +67,6 @@ def _changes_of(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[
 
 
 def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
-    """Return the Cluster to which an object belongs."""
     applier, manifest = applied
     return ClusterKey(
         destination=applier.destination_cluster_id,

@@ -54,15 +54,15 @@ def _pair_objects(tree: Tree, before: Tree) -> Iterator[ObjectChange]:
 def _find_moved_object(applier: Applier, item: Object, same_name: list[AppliedObject]) -> AppliedObject | None:
     """Return the earlier version of a moved object: one with its name and namespace, preferably from the same file."""
     namespace = item.namespace or applier.default_namespace
-    candidates = [
-        (owner, old)
-        for owner, old in same_name
-        if may_be_same_namespace(old.namespace or owner.default_namespace, namespace)
-    ]
-    for old_applier, old in candidates:
+    first_match = None
+    for old_applier, old in same_name:
+        if not may_be_same_namespace(old.namespace or old_applier.default_namespace, namespace):
+            continue
         if old.file_path == item.file_path:
             return old_applier, old
-    return candidates[0] if candidates else None
+        if first_match is None:
+            first_match = old_applier, old
+    return first_match
 
 
 def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, AppliedObject]]:

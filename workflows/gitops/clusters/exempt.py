@@ -11,7 +11,7 @@ from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.clusters.pairs import cluster_of_control_plane
+from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree, name_of
 
@@ -43,7 +43,7 @@ def is_exempt(tree: Tree, applier: Applier, item: Object, pool: Object) -> bool:
 
     `item` is the manifest that defines the pool: the pool's own, or a Cluster with a `spec.topology`.
     """
-    cluster = item.name if item.is_kind(CLUSTER) else cluster_of_control_plane(tree, applier, item)
+    cluster = find_cluster_name(tree, (applier, item))
     parameters = find_run_parameters(tree, applier, item.namespace or applier.default_namespace, cluster)
     exempt_keys = parameters.get("exempt", "").split(",")
     if item.is_kind(CLUSTER):  # the topology controller appends a random suffix to the name

@@ -90,4 +90,6 @@ def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
 
 
 def _control_plane_key(item: Object) -> str:
-    return item.root.text("spec", "controlPlaneRef", "name") if item.is_kind(CLUSTER) else SKIPPED_KEY
+    if item.is_kind(CLUSTER):
+        return item.root.text("spec", "controlPlaneRef", "name")
+    return SKIPPED_KEY

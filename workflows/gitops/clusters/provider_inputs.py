@@ -22,7 +22,6 @@ _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 
 
 def find_talos_configs(item: Object) -> list[YamlNode]:
-    """Return the TalosConfig specs in an object."""
     if item.is_kind(TALOS_CONFIG_TEMPLATE):
         specs = [item.root.at("spec", "template", "spec")]
     elif item.is_kind(TALOS_CONTROL_PLANE):
@@ -52,10 +51,14 @@ def find_candidate_servers(
     """
     all_servers = find_objects_of_kind(tree, applier, SIDERO_GROUP, "Server")
     if pinned_name := template.spec.text("serverRef", "name"):
-        yield from ((server, True) for server in all_servers if server.name == pinned_name)
+        for server in all_servers:
+            if server.name == pinned_name:
+                yield server, True
         return
 
-    for server in filter(_is_allocatable, all_servers):
+    for server in all_servers:
+        if server.root.text("spec", "cordoned") == "True" or server.root.text("spec", "accepted") == "False":
+            continue  # Sidero does not allocate it
         if not server_class:
             yield server, False
         elif not _has_conflicting_label(server, server_class):
@@ -79,10 +82,6 @@ def _is_certainly_selected(candidate: Object, server_class: ConfigObject) -> boo
     return bool(labels) and all(candidate.label(key) for key in labels)
 
 
-def _is_allocatable(server: Object) -> bool:
-    return server.root.text("spec", "cordoned") != "True" and server.root.text("spec", "accepted") != "False"
-
-
 def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
     """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
     pinned = _pinned_versions(tree, applier, "BootstrapProvider", "talos")
@@ -98,7 +97,8 @@ def find_provider_release(tree: Tree, applier: Applier) -> str:
 def _pinned_versions(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[str]:
     """Yield the version of each provider of this kind and name that the Cluster API Operator installs."""
     for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
-        if provider.name == name and (version := provider.root.text("spec", "version")):
+        version = provider.root.text("spec", "version")
+        if provider.name == name and version:
             yield version
 
 
@@ -110,12 +110,11 @@ def _deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
 
 def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
     """Return the objects of a kind that are deployed to the same cluster as the applier's objects."""
-    candidates = tree.index_visible_objects(applier, _kind).get(kind, [])
-    return [
-        item
-        for owner, item in candidates
-        if item.group == group and owner.destination_cluster_id == applier.destination_cluster_id
-    ]
+    objects = []
+    for owner, item in tree.index_visible_objects(applier, _kind).get(kind, []):
+        if item.group == group and owner.destination_cluster_id == applier.destination_cluster_id:
+            objects.append(item)
+    return objects
 
 
 def _kind(item: Object) -> str:

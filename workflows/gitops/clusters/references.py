@@ -65,7 +65,6 @@ def list_references(referrer: Object) -> Iterator[TemplateReference]:
 
 
 def resolve_references(tree: Tree, applier: Applier, item: Object) -> list[AppliedObject]:
-    """Return the objects in the repository that `item` refers to."""
     targets = []
     for reference in list_references(item):
         if candidates := tree.resolve_reference(applier, reference.name, reference.points_to):

@@ -25,7 +25,7 @@ from guards.kube.capi.rows import parse_skipped_checks
 from guards.shared.naming import SKIP_CHECKS
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import provider_inputs, topology
-from workflows.gitops.clusters.pairs import cluster_of_control_plane
+from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.clusters.provider_inputs import find_talos_configs
 from workflows.gitops.clusters.references import (
     NO_WORKER_CLASS,
@@ -149,8 +149,7 @@ class SuccessorReader:
         version_path = (*topology.TOPOLOGY_PATH, "version")
 
         for worker_class, roles in _list_template_roles(cluster):
-            keys = [(worker_class, role) for role in roles]
-            references = [templates[key] for key in keys if key in templates]
+            references = [templates[worker_class, role] for role in roles if (worker_class, role) in templates]
             is_control_plane = worker_class == NO_WORKER_CLASS
             successor = self._make_successor(
                 applier, cluster, version_path, references, is_control_plane=is_control_plane, is_certain=is_certain
@@ -181,7 +180,9 @@ class SuccessorReader:
         environments = {}
         if server_class or servers:
             environments = self._read_environments(applier)
-        provider_release = provider_inputs.find_provider_release(self.tree, applier) if is_control_plane else ""
+        provider_release = ""
+        if is_control_plane:
+            provider_release = provider_inputs.find_provider_release(self.tree, applier)
         bootstrap_releases = provider_inputs.find_bootstrap_releases(self.tree, applier)
 
         return Successor(
@@ -236,10 +237,10 @@ class SuccessorReader:
         if template.part is None or template.kind != "MetalMachineTemplate":
             return []
         candidates = provider_inputs.find_candidate_servers(self.tree, applier, template.part, server_class)
-        return [
-            self._make_part(server, _node_at(server, "spec"), is_certain=is_selected)
-            for server, is_selected in candidates
-        ]
+        servers = []
+        for server, is_selected in candidates:
+            servers.append(self._make_part(server, _node_at(server, "spec"), is_certain=is_selected))
+        return servers
 
     def _read_environments(self, applier: Applier) -> dict[str, ConfigObject]:
         """Return the Sidero Environments that a Server can boot, by name."""
@@ -265,11 +266,9 @@ class SuccessorReader:
         def is_cluster_in_namespace(other: Object) -> bool:
             return other.is_kind(CLUSTER) and may_be_same_namespace(other.namespace, manifest.namespace)
 
-        candidates = self.tree.resolve_reference(applier, self.cluster_name(applier, manifest), is_cluster_in_namespace)
+        name = find_cluster_name(self.tree, (applier, manifest))
+        candidates = self.tree.resolve_reference(applier, name, is_cluster_in_namespace)
         return next((cluster for _, cluster in candidates), None)
-
-    def cluster_name(self, applier: Applier, manifest: Object) -> str:
-        return manifest.name if manifest.is_kind(CLUSTER) else cluster_of_control_plane(self.tree, applier, manifest)
 
     def _find_control_plane(self, applier: Applier, workers: Object) -> Successor | None:
         """Return the control plane of a MachineDeployment's cluster, or None if it is missing or ambiguous."""
@@ -288,19 +287,21 @@ class SuccessorReader:
     def _control_plane_candidates(self, applier: Applier, workers: Object) -> list[AppliedObject]:
         cluster = self._find_cluster(applier, workers)
         candidates = []
-        if cluster and (name := cluster.root.text("spec", "controlPlaneRef", "name")):
-            candidates = self.tree.resolve_reference(
-                applier, name, lambda manifest: manifest.control_plane_adapter is not None
-            )
+        if cluster:
+            name = cluster.root.text("spec", "controlPlaneRef", "name")
+            if name:
+                candidates = self.tree.resolve_reference(
+                    applier, name, lambda manifest: manifest.control_plane_adapter is not None
+                )
         cluster_name = declared_cluster_name(workers)
         if not candidates and cluster_name:  # fall back on the control planes' cluster label
             candidates = self.tree.index_visible_objects(applier, _control_plane_cluster_name).get(cluster_name, [])
 
-        return [
-            (other_applier, manifest)
-            for other_applier, manifest in candidates
-            if may_be_same_namespace(manifest.namespace, workers.namespace)
-        ]
+        in_namespace = []
+        for other_applier, manifest in candidates:
+            if may_be_same_namespace(manifest.namespace, workers.namespace):
+                in_namespace.append((other_applier, manifest))
+        return in_namespace
 
     def _make_part(self, manifest: Object, spec: YamlNode, *, is_certain: bool = True) -> ConfigObject:
         """Wrap one spec of a manifest for the rules, and remember the manifest for `source_manifest_of`."""

@@ -58,13 +58,14 @@ def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object 
 
 
 def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
-    """Return the ClusterClass's MachineDeployment class for a pool, or None."""
-    classes = cluster_class.root.items("spec", *WORKER_POOLS_PATH) if cluster_class else []
-    return next((entry for entry in classes if entry.text("class") == pool.text("class")), None)
+    if cluster_class:
+        for entry in cluster_class.root.items("spec", *WORKER_POOLS_PATH):
+            if entry.text("class") == pool.text("class"):
+                return entry
+    return None
 
 
 def find_referenced_object(tree: Tree, applier: Applier, reference: TemplateReference) -> Object | None:
-    """Return the object that a reference points to, or None if the tree does not have it."""
     return next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
 
 
@@ -78,9 +79,8 @@ def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterato
         yield "that is not in this tree"
         return
 
-    missing = [
-        pool.text("class") for pool in list_worker_pools(cluster) if find_pool_class(cluster_class, pool) is None
-    ]
+    pools = list_worker_pools(cluster)
+    missing = [pool.text("class") for pool in pools if find_pool_class(cluster_class, pool) is None]
     for name in dict.fromkeys(missing):
         yield f"{cluster_class} has no class {name} of MachineDeployments"
     if class_inline_templates(cluster_class):
@@ -96,8 +96,10 @@ def _touches_machines(patch: YamlNode) -> bool:
     definitions = patch.items("definitions")
     if not definitions:
         return True
-    targets = [definition.entries("selector", "matchResources") for definition in definitions]
-    return not all(HARMLESS_PATCH_TARGETS.issuperset(names) for names in targets)
+    for definition in definitions:
+        if not HARMLESS_PATCH_TARGETS.issuperset(definition.entries("selector", "matchResources")):
+            return True
+    return False
 
 
 def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, spec: YamlNode) -> Object:
@@ -111,7 +113,6 @@ def _make_derived_object(cluster: Object, kind: Kind, name: str, version: str, s
 
 
 def derive_machine_deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the MachineDeployments that a Cluster's topology describes."""
     cluster_class = find_cluster_class(tree, applier, cluster)
     for pool in list_worker_pools(cluster):
         strategy = _worker_strategy(cluster, cluster_class, pool)
@@ -137,7 +138,6 @@ def _declared_strategy(pool: YamlNode, api_version: str) -> YamlNode | None:
 
 
 def make_machine_deployment(cluster: Object, pool: YamlNode, strategy: YamlNode) -> Object:
-    """Return the MachineDeployment that Cluster API creates for a topology pool."""
     path_in_spec = _within_spec(deployment_strategy_path(cluster.version))
     strategy_field = _nest_under(path_in_spec, strategy)
     replicas = pool.at("replicas") or _unset_field(pool.place)
@@ -190,7 +190,6 @@ def _unset_field(place: SourceLocation) -> YamlNode:
 
 
 def _within_spec(path: tuple[str, ...]) -> tuple[str, ...]:
-    """Drop the leading "spec" from a field's path."""
     return path[1:]
 
 
@@ -243,7 +242,9 @@ def _derive_health_check(
 
 
 def _health_check(settings: YamlNode | None) -> YamlNode | None:
+    if settings is None:
+        return None
     for key in HEALTH_CHECK_KEYS:
-        if settings and (check := settings.at(key)):
+        if check := settings.at(key):
             return check
     return None

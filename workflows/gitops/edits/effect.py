@@ -18,6 +18,7 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.gitops.edits import kubeadm
+from workflows.gitops.edits.kubeadm import KubeadmConfigSpec
 from workflows.gitops.edits.schema import parse_timestamp
 from workflows.gitops.edits.stored import (
     KUBEADM_CONFIG_PATHS,
@@ -28,8 +29,7 @@ from workflows.gitops.edits.stored import (
 from workflows.gitops.edits.values import FieldPath, find_differences, format_field_path, value_at
 from workflows.gitops.objects import Object
 
-_MAX_QUOTED_CHARS = 40
-"""How much of a `rollout.after` a message quotes. A timestamp fits, but the field may hold any text."""
+_MAX_QUOTED_CHARS = 40  # of a `rollout.after`: a timestamp fits, but the field may hold any text
 IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
 
@@ -109,7 +109,8 @@ def _rollout_after_path(pool: Object) -> FieldPath:
 def find_resume_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
     """Yield the end of a pause or of OnDelete, which starts a rollout if an earlier change is still pending."""
     for find_blocking_field in (find_pause_field, _find_on_delete_field):
-        if (path := find_blocking_field(old)) and not find_blocking_field(new):
+        path = find_blocking_field(old)
+        if path and not find_blocking_field(new):
             field = short_field_name(path)
             text = f"{field} no longer holds it back: machines that an earlier change outdated are replaced"
             yield EditConsequence(Effect.MAY_REPLACE, path, text)
@@ -119,7 +120,9 @@ def find_pause_field(manifest: Object) -> FieldPath:
     """Return the path of the field that pauses a Cluster or a pool. Empty if it is not paused."""
     if manifest.annotation_node(PAUSED_ANNOTATION):
         return "metadata", "annotations", PAUSED_ANNOTATION
-    return ("spec", "paused") if value_at(manifest.plain_data, "spec", "paused") is True else ()
+    if value_at(manifest.plain_data, "spec", "paused") is True:
+        return "spec", "paused"
+    return ()
 
 
 def _find_on_delete_field(pool: Object) -> FieldPath:
@@ -149,7 +152,6 @@ def _certificate_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
 
 
 def read_certificate_expiry_days(pool: Object) -> tuple[FieldPath, Any]:
-    """Return the path and the value of a kubeadm control plane's `certificatesExpiryDays`."""
     parent_path = ("rolloutBefore",) if pool.version == "v1beta1" else ("rollout", "before")
     path = ("spec", *parent_path, "certificatesExpiryDays")
     return path, value_at(pool.plain_data, *path)
@@ -167,8 +169,7 @@ def _talos_effects(new: Object, old: Object, adapter: Adapter) -> Iterator[EditC
 
 class _Field(NamedTuple):
     path: FieldPath
-    text: str
-    """The value as it is compared and shown. Empty if the field is absent."""
+    text: str  # the value as it is compared and shown; empty if the field is absent
 
 
 def _find_field_effects(new: Object, old: Object) -> Iterator[EditConsequence]:
@@ -190,7 +191,9 @@ def pool_version(pool: Object) -> str:
 
 
 def _version_path(pool: Object) -> tuple[str, ...]:
-    return pool.control_plane_adapter.version_path if pool.control_plane_adapter else (*_MACHINE_SPEC_PATH, "version")
+    if pool.control_plane_adapter:
+        return pool.control_plane_adapter.version_path
+    return (*_MACHINE_SPEC_PATH, "version")
 
 
 def _compared_fields(pool: Object) -> Iterator[_Field]:
@@ -266,7 +269,7 @@ def _find_kubeadm_effects(new: Object, old: Object, root: FieldPath) -> Iterator
 
 
 def _machine_differences(
-    config: Any, machine_config: Any, version: str, root: FieldPath, *, ran_init: bool
+    config: KubeadmConfigSpec, machine_config: KubeadmConfigSpec, version: str, root: FieldPath, *, ran_init: bool
 ) -> list[FieldPath]:
     """Return the fields in which the controller finds a machine's kubeadm configuration to differ from `config`."""
     desired = kubeadm.comparable_machine_config(config, version, ran_init=ran_init)
@@ -274,7 +277,9 @@ def _machine_differences(
     return list(find_differences(desired, actual, root))
 
 
-def _init_machine_differences(config: Any, old_config: Any, version: str, root: FieldPath) -> list[FieldPath]:
+def _init_machine_differences(
+    config: KubeadmConfigSpec, old_config: KubeadmConfigSpec, version: str, root: FieldPath
+) -> list[FieldPath]:
     """Return the fields for which the machine that ran `kubeadm init` is replaced."""
     differences = _machine_differences(config, old_config, version, root, ran_init=True)
     if not differences:

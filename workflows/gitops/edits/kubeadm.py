@@ -22,6 +22,8 @@ from workflows.gitops.edits.values import (
     with_value,
 )
 
+KubeadmConfigSpec = dict[str, Any]
+
 CLUSTER_CONFIG = "clusterConfiguration"
 INIT_CONFIG = "initConfiguration"
 JOIN_CONFIG = "joinConfiguration"
@@ -67,7 +69,7 @@ def drop_empty_fields(value: Any, name: str = "") -> Any:
     return {key: child for key, child in fields.items() if not _is_absent(key, child)}
 
 
-def _is_absent(name: str, value: Any) -> bool:
+def _is_absent(name: str, value: object) -> bool:
     """Return whether a field with this value means the same to Cluster API as a missing field."""
     if value == []:
         return name != "taints"  # without the field, kubeadm taints a control-plane Node
@@ -78,7 +80,7 @@ def _is_absent(name: str, value: Any) -> bool:
     return value in (None, "")
 
 
-def comparable_machine_config(config: Any, version: str, *, ran_init: bool) -> Any:
+def comparable_machine_config(config: KubeadmConfigSpec, version: str, *, ran_init: bool) -> Any:
     """Return what the control plane compares for its first machine, which ran `kubeadm init`, or for any other."""
     for path in _NOT_COMPARED:
         config = with_value(config, path, None)
@@ -86,7 +88,7 @@ def comparable_machine_config(config: Any, version: str, *, ran_init: bool) -> A
     return with_value(drop_in_place_fields(config, version), (unused_section,), None)
 
 
-def drop_in_place_fields(config: Any, version: str) -> Any:
+def drop_in_place_fields(config: KubeadmConfigSpec, version: str) -> Any:
     """Return the part of a control plane's configuration that only a new machine can get."""
     # For these Kubernetes versions, Cluster API turns this feature gate on unless the configuration sets it.
     minor_version = parse_minor_version(version)
@@ -110,9 +112,7 @@ def find_changed_arguments(new: Any, old: Any, path: FieldPath) -> list[FieldPat
     old_arguments = _arguments_by_name(old, list_path)
     if not arguments and not old_arguments:
         return [list_path]
-    all_names = list(arguments | old_arguments)
-    changed_names = [name for name in all_names if arguments.get(name) != old_arguments.get(name)]
-    return [(*list_path, name) for name in changed_names]
+    return [(*list_path, name) for name in arguments | old_arguments if arguments.get(name) != old_arguments.get(name)]
 
 
 def _arguments_by_name(config: Any, path: FieldPath) -> dict[str, Any]:
@@ -132,7 +132,7 @@ def describe_reordering(path: FieldPath, old_version: str) -> str:
     return f"{format_field_path(argument_list_path(path))} differ only in their order; {remedy}"
 
 
-def convert_init_to_join(config: Any, desired: Any) -> Any:
+def convert_init_to_join(config: KubeadmConfigSpec, desired: KubeadmConfigSpec) -> Any:
     """Return the first machine's configuration with its init settings rewritten as join settings.
 
     Cluster API keeps that machine if the result matches the `desired` configuration.

@@ -5,12 +5,17 @@ may use local or external etcd, but an existing one cannot switch.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from guards.core.gate.machines.versions import parse_version_numbers
 from workflows.gitops.edits import kubeadm
 from workflows.gitops.edits.effect import read_certificate_expiry_days
-from workflows.gitops.edits.kubeadm import CLUSTER_CONFIG, HEALTH_TIMEOUT_PATH, INIT_CONFIG, JOIN_CONFIG
+from workflows.gitops.edits.kubeadm import (
+    CLUSTER_CONFIG,
+    HEALTH_TIMEOUT_PATH,
+    INIT_CONFIG,
+    JOIN_CONFIG,
+    KubeadmConfigSpec,
+)
 from workflows.gitops.edits.stored import stored_kubeadm_config
 from workflows.gitops.edits.values import FieldPath, has_placeholder, list_at, value_at
 from workflows.gitops.edits.violations import AdmissionViolation, feature_gate_violation
@@ -34,7 +39,7 @@ _IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCerti
 _NEWEST_COREDNS = [1, 14, 7]  # the newest CoreDNS to which the provider can migrate a Corefile
 
 
-def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+def check_kubeadm_config(manifest: Object, config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:
     """Yield the violations in a KubeadmConfigSpec, which is at the path `root` of the object."""
     yield from _check_exclusive_fields(config, root)
     yield from _check_duplicates(config, root)
@@ -49,7 +54,7 @@ def check_kubeadm_config(manifest: Object, config: Any, root: FieldPath) -> Iter
         yield from _check_control_plane_config(config, root)
 
 
-def _check_control_plane_config(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+def _check_control_plane_config(config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:
     """Check the health timeouts and the certificate validity, which are restricted only in a control plane."""
     if value_at(config, INIT_CONFIG, *HEALTH_TIMEOUT_PATH) != value_at(config, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH):
         yield AdmissionViolation((*root, JOIN_CONFIG, *HEALTH_TIMEOUT_PATH), f"must equal that of {INIT_CONFIG}")
@@ -64,14 +69,14 @@ def _check_control_plane_config(config: Any, root: FieldPath) -> Iterator[Admiss
         )
 
 
-def _check_duplicates(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+def _check_duplicates(config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:
     for path, key in _UNIQUE_KEYS.items():
         values = [str(value_at(entry, key)) for entry in list_at(config, *path)]
         if len(set(values)) < len(values):
             yield AdmissionViolation((*root, *path), f"has two items with the same {key}")
 
 
-def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
+def _check_partitions(manifest: Object, config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:
     partitions = list_at(config, "diskSetup", "partitions")
     if manifest.version == "v1beta2":
         for index, partition in enumerate(partitions):
@@ -90,8 +95,7 @@ def _check_partitions(manifest: Object, config: Any, root: FieldPath) -> Iterato
             )
 
 
-def _check_exclusive_fields(config: Any, root: FieldPath) -> Iterator[AdmissionViolation]:
-    """Reject each pair of mutually exclusive fields that are both set."""
+def _check_exclusive_fields(config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:
 
     def item_paths(*path: str) -> list[FieldPath]:
         return [(*path, index) for index in range(len(list_at(config, *path)))]
@@ -109,7 +113,6 @@ def _check_exclusive_fields(config: Any, root: FieldPath) -> Iterator[AdmissionV
 
 
 def check_kubeadm_control_plane(control_plane: Object) -> Iterator[AdmissionViolation]:
-    """Check a KubeadmControlPlane's replicas, maxSurge, certificate expiry and infrastructure reference."""
     assert control_plane.control_plane_adapter
     config = stored_kubeadm_config(control_plane)
 
@@ -175,7 +178,7 @@ def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolatio
         yield from _check_coredns_update(config, old_config)
 
 
-def _check_coredns_update(config: Any, old_config: Any) -> Iterator[AdmissionViolation]:
+def _check_coredns_update(config: KubeadmConfigSpec, old_config: KubeadmConfigSpec) -> Iterator[AdmissionViolation]:
     path = (CLUSTER_CONFIG, "dns", "imageTag")
     version = parse_version_numbers(str(value_at(config, *path) or ""))
     old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))

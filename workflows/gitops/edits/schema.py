@@ -68,13 +68,11 @@ def has_field(schema: Schema, path: FieldPath) -> bool:
     for key in path:
         if "properties" in schema and key not in schema["properties"]:
             return False
-        schema = _child_schema(schema, key)
+        # A declared field, a list item or a map value.
+        schema = (
+            dict_at(schema, "properties", key) or dict_at(schema, "items") or dict_at(schema, "additionalProperties")
+        )
     return True
-
-
-def _child_schema(schema: Schema, key: str | int) -> Schema:
-    """Return the schema of a declared field, a list item or a map value. Empty if there is none."""
-    return dict_at(schema, "properties", key) or dict_at(schema, "items") or dict_at(schema, "additionalProperties")
 
 
 def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = False) -> Any:
@@ -93,15 +91,14 @@ def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = Fa
         for key in schema.get("required", ()):
             python_type, _ = _SCHEMA_TYPES[fields[key]["type"]]
             defaulted[key] = python_type()
+    # A null field counts as absent, so it keeps its default.
     defaulted |= {key: child for key, child in value.items() if child is not None}
-    return {
-        key: apply_schema_defaults(fields.get(key, {}), child, add_required=add_required)
-        for key, child in defaulted.items()
-    }
+    for key, child in defaulted.items():
+        defaulted[key] = apply_schema_defaults(fields.get(key, {}), child, add_required=add_required)
+    return defaulted
 
 
 def validate_spec(kind: str, version: str, spec: Any) -> Iterator[AdmissionViolation]:
-    """Return each way in which a spec violates the schema of its kind and API version."""
     other_schemas = [schema for name, schema in _load_schemas().get(kind, {}).items() if name != version]
     return _validate_value(get_spec_schema(kind, version), other_schemas, spec, ("spec",))
 
@@ -158,8 +155,12 @@ def check_null_fields(schema: Schema, value: Any, path: FieldPath) -> Iterator[A
 
 
 def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
-    children = [dict_at(schema, *path) for schema in schemas]
-    return [child for child in children if child]
+    children = []
+    for schema in schemas:
+        child = dict_at(schema, *path)
+        if child:
+            children.append(child)
+    return children
 
 
 def _report_unknown_field(
@@ -184,7 +185,7 @@ def _report_unknown_field(
     return AdmissionViolation(path, "is not a known field", is_certain=False)
 
 
-def _check_type(schema: Schema, value: Any) -> str:
+def _check_type(schema: Schema, value: object) -> str:
     """Return the problem if the value has the wrong type, or else an empty string."""
     if "x-kubernetes-int-or-string" in schema:
         return "" if type(value) in (int, str) else "must be a whole number or a string"
@@ -193,9 +194,9 @@ def _check_type(schema: Schema, value: Any) -> str:
 
     expected_type, description = _SCHEMA_TYPES[schema["type"]]
     is_whole_float = isinstance(value, float) and value.is_integer()
-    if expected_type is int and is_whole_float:  # 3.0 counts as 3
+    if type(value) is expected_type or (expected_type is int and is_whole_float):  # 3.0 counts as 3
         return ""
-    return "" if type(value) is expected_type else f"must be {description}"
+    return f"must be {description}"
 
 
 def _check_size(schema: Schema, value: Any) -> str:
@@ -213,7 +214,7 @@ def _check_size(schema: Schema, value: Any) -> str:
     return ""
 
 
-def _check_format(schema: Schema, value: Any) -> str:
+def _check_format(schema: Schema, value: object) -> str:
     """Return the problem if the value violates `enum`, `format` or `pattern`, or else an empty string."""
     if "enum" in schema and value not in schema["enum"]:
         return f"must be one of {', '.join(schema['enum'])}"
@@ -224,7 +225,7 @@ def _check_format(schema: Schema, value: Any) -> str:
     return ""
 
 
-def parse_timestamp(value: Any) -> datetime | None:
+def parse_timestamp(value: object) -> datetime | None:
     """Parse an ISO 8601 time. Return None if it is invalid or has no time zone."""
     try:
         moment = datetime.fromisoformat(str(value))

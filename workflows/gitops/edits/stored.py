@@ -31,8 +31,7 @@ _VERSION_PATHS = {
 _ROLLING_UPDATE = {"type": "RollingUpdate"}
 _DEFAULT_ROLLOUT = {"rollout": {"strategy": _ROLLING_UPDATE | {"rollingUpdate": {"maxSurge": 1}}}}
 _TEMPLATE_ROLLOUT_PATH = ("template", "spec", "rollout")
-_LABELS = {CLUSTER_LABEL: "any"}
-"""The label that the webhook adds. Its value here is a stand-in for the cluster's name."""
+_LABELS = {CLUSTER_LABEL: "any"}  # the webhook adds it; its value here stands in for the cluster's name
 _DEFAULT_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
 _ADDED_BY_WEBHOOK: dict[tuple[str, str], dict[str, Any]] = {
     ("KubeadmControlPlane", "v1beta2"): _DEFAULT_ROLLOUT,
@@ -54,26 +53,17 @@ def defaulted_spec(manifest: Object) -> dict[str, Any]:
     spec = apply_schema_defaults(schema, dict_at(manifest.plain_data, "spec"), add_required=webhook_adds_required)
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((manifest.kind, manifest.version), {}))
 
-    spec = _with_version_prefix(manifest, spec)
-    spec = _with_rolling_update(manifest, spec)
-    return dict_at(spec)
-
-
-def _with_version_prefix(manifest: Object, spec: Any) -> Any:
-    if path := _VERSION_PATHS.get(manifest.kind):
-        version = value_at(spec, *path)
+    version_path = _VERSION_PATHS.get(manifest.kind)
+    if version_path:
+        version = value_at(spec, *version_path)
         if isinstance(version, str) and version[:1].isdecimal():
-            return with_value(spec, path, f"v{version}")
-    return spec
+            spec = with_value(spec, version_path, f"v{version}")
 
-
-def _with_rolling_update(manifest: Object, spec: Any) -> Any:
     if manifest.kind == "KubeadmControlPlane" and manifest.control_plane_adapter:
         strategy_path = manifest.control_plane_adapter.strategy_path[1:]  # without the leading "spec"
-        if dict_at(spec, *strategy_path):
-            # The webhook overwrites any other type.
-            return with_value(spec, (*strategy_path, "type"), "RollingUpdate")
-    return spec
+        if dict_at(spec, *strategy_path):  # the webhook overwrites any other type
+            spec = with_value(spec, (*strategy_path, "type"), "RollingUpdate")
+    return dict_at(spec)
 
 
 def stored_kubeadm_config(manifest: Object, old: Object | None = None) -> Any:
@@ -131,7 +121,7 @@ def normalize_talos_config(config: Any) -> Any:
     return fields
 
 
-def _normalize_patch_value(value: Any) -> str | None:
+def _normalize_patch_value(value: object) -> str | None:
     """Return a patch's `value` as raw JSON. There a null field differs from an absent one, and 1.0 equals 1."""
     if value is None:
         return None

@@ -61,7 +61,7 @@ def normalize_duration(value: Any) -> Any:
     return value
 
 
-def has_placeholder(value: Any) -> bool:
+def has_placeholder(value: object) -> bool:
     """Return whether the value holds a variable or a secret that is filled in before the manifest is applied."""
     return isinstance(value, str) and any(marker in value for marker in _PLACEHOLDER_MARKERS)
 

@@ -55,14 +55,16 @@ def find_admission_violations(manifest: Object, old: Object | None) -> list[Admi
     has_rules = schema.get_spec_schema(manifest.kind, manifest.version) or manifest.is_machine_template
     if not is_cluster_api_object(manifest) or not has_rules:
         return []
-    if old and old.plain_data == manifest.plain_data:
+    if old is None:
+        return list(_check_object(manifest))
+    if old.plain_data == manifest.plain_data:
         return []
 
-    old_violations = set(_check_object(old)) if old else set()
+    old_violations = set(_check_object(old))
     violations = [violation for violation in _check_object(manifest, old) if violation not in old_violations]
-    if old and manifest.kind == "KubeadmControlPlane":
+    if manifest.kind == "KubeadmControlPlane":
         violations += check_kubeadm_update(manifest, old)
-    elif old and manifest.kind == "MachineDeployment":
+    elif manifest.kind == "MachineDeployment":
         violations += _check_dropped_labels(manifest, old)
     return violations
 
@@ -115,7 +117,6 @@ def _check_talos_control_plane(spec: Any) -> Iterator[AdmissionViolation]:
 
 
 def _check_machine_deployment(deployment: Object) -> Iterator[AdmissionViolation]:
-    """Check the cluster name, bootstrap source, skipped preflight checks, rolling update and selector."""
     machine_spec_path = ("spec", "template", "spec")
     if deployment.root.text("spec", "clusterName") != deployment.root.text(*machine_spec_path, "clusterName"):
         yield AdmissionViolation((*machine_spec_path, "clusterName"), "must equal spec.clusterName")
@@ -123,7 +124,7 @@ def _check_machine_deployment(deployment: Object) -> Iterator[AdmissionViolation
         yield AdmissionViolation((*machine_spec_path, "bootstrap"), "must have configRef or dataSecretName")
 
     skipped = deployment.root.text(*_SKIP_CHECKS_PATH).replace(" ", "").split(",")
-    unknown_checks = [name for name in skipped if name and name not in _PREFLIGHT_CHECKS]
+    unknown_checks = set(skipped) - _PREFLIGHT_CHECKS - {""}
     if any(not has_placeholder(name) for name in unknown_checks):
         yield AdmissionViolation(_SKIP_CHECKS_PATH, f"must name only {', '.join(sorted(_PREFLIGHT_CHECKS))}")
 
@@ -142,12 +143,10 @@ def _check_selector(deployment: Object) -> Iterator[AdmissionViolation]:
     spec = defaulted_spec(deployment)
     # The webhook adds the MachineDeployment's name as a label. It also writes the cluster label, so that is skipped.
     labels = dict_at(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: deployment.name}
-    match_labels = dict_at(spec, "selector", "matchLabels")
-    requirements_met = [
-        labels.get(key) == value or has_placeholder(value)
-        for key, value in match_labels.items()
-        if key != CLUSTER_LABEL
-    ]
+    requirements_met = []
+    for key, value in dict_at(spec, "selector", "matchLabels").items():
+        if key != CLUSTER_LABEL:
+            requirements_met.append(labels.get(key) == value or has_placeholder(value))
 
     for index, expression in enumerate(list_at(spec, "selector", "matchExpressions")):
         key = str(value_at(expression, "key"))
@@ -229,7 +228,6 @@ _STRING_FORMATS = (
 
 
 def _check_string_formats(value: Any, path: FieldPath) -> Iterator[AdmissionViolation]:
-    """Check every string at or below `path` against the entries of `_STRING_FORMATS` that match its path."""
     if isinstance(value, str) and not has_placeholder(value):
         path_text = ".".join(map(str, path))
         for path_pattern, value_pattern, problem in _STRING_FORMATS:
@@ -242,7 +240,6 @@ def _check_string_formats(value: Any, path: FieldPath) -> Iterator[AdmissionViol
 
 
 def _check_labels(spec: Any) -> Iterator[AdmissionViolation]:
-    """Object to each label of the spec's Machine template that has an invalid key or value."""
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
         for key, value in dict_at(spec, *path).items():
             text = value if isinstance(value, str) else ""

@@ -18,8 +18,6 @@ Overlay = dict[str, YamlNode]
 
 @dataclass
 class Build:
-    """The objects and problems that result from building one kustomization, folder or chart."""
-
     folder: str
     objects: list[Object] = field(default_factory=list)
     ksops_generators: list[Object] = field(default_factory=list)
@@ -30,11 +28,9 @@ class Build:
     """Findings for errors that would fail kustomize, and for features that verify cannot evaluate."""
     kustomize_folders: set[str] = field(default_factory=set)  # the folders of all kustomizations in this build
     file_paths: set[str] = field(default_factory=set)  # all files that the build reads
-    is_partial: bool = False
-    """Whether the build may lack objects, because some come from sources that `verify` does not read."""
+    is_partial: bool = False  # may lack objects, because some come from sources that `verify` does not read
     has_remote_source: bool = False  # whether one of those sources is a URL or another repository
-    is_from_kustomize_binary: bool = False
-    """Whether the objects come from the real kustomize, which follows every feature."""
+    is_from_kustomize_binary: bool = False  # whether the real kustomize, which follows every feature, made the objects
     is_chart: bool = False  # whether the folder is a Helm chart, which may read any of its files
     external_input_description: str = ""
     """What can make the chart render differently when it is deployed, such as "the cluster". Empty if nothing can."""
@@ -43,14 +39,17 @@ class Build:
     values_files: set[str] = field(default_factory=set)  # the values files that a chart is given
     unsubstituted_objects: list[Object] = field(default_factory=list)
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
-    unresolved_object_keys: set[ObjectKey] = field(default_factory=set)
-    """The objects that still have a variable for Flux to substitute."""
+    unresolved_object_keys: set[ObjectKey] = field(default_factory=set)  # objects with a variable left for Flux
     value_sources: list[tuple[YamlNode, Object | None]] = field(default_factory=list)
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
     build_command: str = ""
     """The shell command that reproduces this build's output. Empty if that is plain `kustomize build` of the folder."""
     _merged_ids: set[int] = field(default_factory=set, compare=False)
     """The `id()` of each generator, namespace override and finding that `merge_details` has taken over."""
+
+    @property
+    def has_checked_objects(self) -> bool:
+        return any(resource.is_checked_kind for resource in self.objects)
 
     def merge_details(self, other: "Build") -> None:
         """Merge another build's problems, files and other details, but not its objects, into this build.

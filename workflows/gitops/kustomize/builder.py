@@ -45,12 +45,9 @@ class KustomizeBuilder:
         self._restricted = restricted
         self._kustomize_command = kustomize
         self._reader = KustomizationReader(sources, restricted=restricted)
-        self._builds_without_fallback: dict[str, Build] = {}
-        """The cached results of `build_without_fallback`, by folder. A build with an overlay is never cached."""
-        self._final_builds: dict[str, Build] = {}
-        """The cached results of `build`, which may come from the real kustomize."""
-        self._in_progress: list[str] = []
-        """The folders being built, outermost first, to detect a kustomization that includes itself."""
+        self._builds_without_fallback: dict[str, Build] = {}  # by folder; a build with an overlay is never cached
+        self._final_builds: dict[str, Build] = {}  # the results of `build`, which may come from the real kustomize
+        self._in_progress: list[str] = []  # the folders being built, outermost first, to detect a cycle
 
     def build(
         self, folder: str, overlay: Overlay | None = None, kustomization: YamlNode | None = None, command: str = ""
@@ -172,11 +169,13 @@ class KustomizeBuilder:
 
     def _apply_component(self, folder: str, entry: YamlNode, build: Build) -> None:
         path = self._reader.resolve_path(folder, entry, build)
-        if path is not None and self._check_folder(path, entry, build):
-            self._in_progress.append(path)
-            if (kustomization := self._read_kustomization(path, build, "Component")) is not None:
-                self._apply_kustomization(path, kustomization, build)
-            self._in_progress.pop()
+        if path is None or not self._check_folder(path, entry, build):
+            return
+        self._in_progress.append(path)
+        kustomization = self._read_kustomization(path, build, "Component")
+        if kustomization is not None:
+            self._apply_kustomization(path, kustomization, build)
+        self._in_progress.pop()
 
     def _check_folder(self, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether the path is a usable kustomization folder, and record a build error if not."""
@@ -194,7 +193,6 @@ class KustomizeBuilder:
     def _add_generated_object(
         self, folder: str, kind: str, entry: YamlNode, options: YamlNode | None, build: Build
     ) -> None:
-        """Add the object of one `configMapGenerator` or `secretGenerator` entry to the build."""
         if not entry.text("name"):
             build.add_error(entry.place, f"a {kind} to generate has no name")
         for source in generators.list_source_files(entry):
@@ -222,19 +220,20 @@ class KustomizeBuilder:
 
     def _load_plugin_configs(self, folder: str, entry: YamlNode, build: Build) -> list[Object]:
         """Return the objects of a `generators` entry, which is inline YAML, a file or a kustomization folder."""
-        is_inline = entry.is_block
-        path = entry.place.path if is_inline else self._reader.resolve_path(folder, entry, build)
+        if entry.is_block:  # inline
+            configs: list[Object] = []
+            for document in self.document_cache.parse_inline(entry):
+                configs += objects_in(document)
+            build.file_paths.add(entry.place.path)
+            return configs
+
+        path = self._reader.resolve_path(folder, entry, build)
         if path is None:
             return []
-
-        documents = self.document_cache.parse_inline(entry) if is_inline else self.document_cache.read_documents(path)
-        if documents is None:  # not a file
+        if self.document_cache.read_documents(path) is None:  # not a file
             return self._build_base(path, entry, build)
         build.file_paths.add(path)
-        configs: list[Object] = []
-        for document in documents:
-            configs += objects_in(document)
-        return configs
+        return self.document_cache.read_objects(path)
 
     def _require_config_files(self, folder: str, kustomization: YamlNode, build: Build) -> None:
         for entry in (*kustomization.items("configurations"), *kustomization.items("crds")):
@@ -281,12 +280,14 @@ def _set_metadata(kustomization: YamlNode, build: Build) -> None:
 
     prefix = kustomization.text("namePrefix")
     suffix = kustomization.text("nameSuffix")
-    if prefix or suffix:
-        build.objects = [transforms.add_name_affixes(item, prefix, suffix) for item in build.objects]
-
-    build.objects = [transforms.add_labels(item, kustomization) for item in build.objects]
     annotations = kustomization.entries("commonAnnotations")
-    build.objects = [transforms.add_metadata_entries(item, "annotations", annotations) for item in build.objects]
+    objects = []
+    for item in build.objects:
+        if prefix or suffix:
+            item = transforms.add_name_affixes(item, prefix, suffix)
+        item = transforms.add_labels(item, kustomization)
+        objects.append(transforms.add_metadata_entries(item, "annotations", annotations))
+    build.objects = objects
 
 
 def _set_namespace(build: Build, items: list[Object], namespace: YamlNode) -> list[Object]:

@@ -18,15 +18,14 @@ from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.private_copy import CopyError, KustomizationCopy
 from workflows.gitops.kustomize.transforms import object_identity
-from workflows.gitops.objects import Object, group_pairs, objects_in
+from workflows.gitops.objects import Object, objects_in
 from workflows.gitops.repository.files import is_within
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 
-OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"
-"""The environment variable that, if `off`, leaves every build to `KustomizeBuilder`."""
+OFF_SWITCH_VARIABLE = "CAPI_ROLLOUT_KUSTOMIZE"  # if `off`, every build is left to `KustomizeBuilder`
 PROGRAMS = {"kustomize": "build", "kubectl": "kustomize"}  # the subcommand of each program, in order of preference
 _INVALID_KUBECONFIG = "["
 """Some kubectl wrappers ask the API server for its version, by default on localhost. An invalid file stops that."""
@@ -78,7 +77,6 @@ def _hint_at_unsupported_features(build: Build, hint: str) -> Build:
 
 
 def _with_hint(finding: VerifyFinding, hint: str) -> VerifyFinding:
-    """Append the hint to an error. Return a warning as it is."""
     if finding.severity is not Severity.ERROR:
         return finding
     return replace(finding, description=f"{finding.description}; {hint}")
@@ -94,8 +92,10 @@ def restore_locations(
     """
     by_identity = {object_identity(item): item for item in builder_objects}
     kustomize_identities = {object_identity(item) for item in kustomize_objects}
-    unpaired = [item for item in builder_objects if object_identity(item) not in kustomize_identities]
-    unpaired_by_kind = group_pairs((item.kind, item) for item in unpaired)
+    unpaired_by_kind: dict[str, list[Object]] = {}
+    for item in builder_objects:
+        if object_identity(item) not in kustomize_identities:
+            unpaired_by_kind.setdefault(item.kind, []).append(item)
 
     objects = []
     for item in kustomize_objects:
@@ -117,14 +117,16 @@ def _copy_locations(node: YamlNode, counterpart: YamlNode | None, error_place: S
     if counterpart is None or type(node.value) is not type(counterpart.value):
         return to_node(node.to_python(), error_place)
     if isinstance(node.value, dict):
-        fields = {
-            key: _copy_locations(child, counterpart.value.get(key), error_place) for key, child in node.value.items()
-        }
+        fields = {}
+        for key, child in node.value.items():
+            fields[key] = _copy_locations(child, counterpart.value.get(key), error_place)
         return YamlNode(fields, counterpart.place)
     if isinstance(node.value, list):
         items = [_copy_locations(child, counterpart.at(index), error_place) for index, child in enumerate(node.value)]
         return YamlNode(items, counterpart.place)
-    return counterpart if node.value == counterpart.value else YamlNode(node.value, error_place)
+    if node.value == counterpart.value:
+        return counterpart
+    return YamlNode(node.value, error_place)
 
 
 def find_build_command(top: str) -> Sequence[str] | None:

@@ -27,8 +27,7 @@ class SourceFile(NamedTuple):
     """A file from which a generator takes data."""
 
     node: YamlNode
-    data_key: str
-    """The data key that gets the file's text. Empty for an env file, in which each line has its own key."""
+    data_key: str  # gets the file's text; empty for an env file, in which each line has its own key
     path: str
 
 
@@ -74,7 +73,6 @@ def _require_unique_keys(kind: str, entry: YamlNode) -> None:
 
 
 def _gets_hash(entry: YamlNode, common_options: YamlNode | None) -> bool:
-    """Return whether kustomize appends a content hash to the generated object's name."""
     for options in (common_options, entry.at("options")):
         if options and options.text("disableNameSuffixHash") == "True":
             return False

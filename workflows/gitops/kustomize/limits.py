@@ -14,7 +14,7 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.yamls.located import YamlNode
 
-UNSUPPORTED_KEYS = ("vars", "transformers")  # Unsupported kustomization keys that may change any field of any object
+UNSUPPORTED_KEYS = ("vars", "transformers")  # these may change any field of any object
 HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")
 """The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
 
@@ -50,7 +50,6 @@ def report_unsupported_features(sources: DocumentCache, folder: str, kustomizati
 def _report_replacements(
     sources: DocumentCache, folder: str, kustomization: YamlNode, build: Build, checked: list[Object]
 ) -> None:
-    """Report the `replacements` that may change one of the checked objects."""
     targets = []
     for entry in kustomization.items("replacements"):
         targets += _replacement_targets(sources, folder, entry)

@@ -14,11 +14,7 @@ class MissingTarget(KustomizeError):
 def strategic_merge(base: YamlNode, patch: YamlNode) -> YamlNode | None:
     """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises KustomizeError."""
     if not isinstance(patch.value, dict):
-        if patch.value is not None and base.value is not None and _type_name(patch) != _type_name(base):
-            raise KustomizeError(
-                f"the patch has {_type_name(patch)} at line {patch.place.line}, the object has {_type_name(base)}"
-            )
-        return _to_quoted_string(patch) if base.is_quoted else patch
+        return _replace_value(base, patch)
 
     directive = patch.text("$patch")
     if directive not in ("", "delete", "replace", "merge"):
@@ -47,14 +43,22 @@ def _merge_fields(base: YamlNode, fields: dict[str, YamlNode]) -> YamlNode:
     return YamlNode(result, base.place)
 
 
-def _to_quoted_string(patch: YamlNode) -> YamlNode:
-    """Convert a scalar to a string, as kustomize does when it patches a quoted value."""
-    if patch.value is None or isinstance(patch.value, str | list):
+def _replace_value(base: YamlNode, patch: YamlNode) -> YamlNode:
+    """Return the scalar or list of a patch as it takes the place of `base`."""
+    if patch.value is None:
         return patch
-    return YamlNode(str(patch.value).lower(), patch.place, '"')
+    if base.value is not None and _type_name(patch) != _type_name(base):
+        raise KustomizeError(
+            f"the patch has {_type_name(patch)} at line {patch.place.line}, the object has {_type_name(base)}"
+        )
+    if base.is_quoted and not isinstance(patch.value, str | list):  # a quoted value stays a string
+        return YamlNode(str(patch.value).lower(), patch.place, '"')
+    return patch
 
 
 def _type_name(node: YamlNode) -> str:
-    if isinstance(node.value, dict | list):
-        return "a mapping" if isinstance(node.value, dict) else "a list"
+    if isinstance(node.value, dict):
+        return "a mapping"
+    if isinstance(node.value, list):
+        return "a list"
     return "a single value"

@@ -12,8 +12,6 @@ A merge patch changes an object's name or kind only if its `options` set `allowN
 JSON patches follow kustomize's library, evanphx/json-patch 4. Source locations are kept.
 """
 
-from typing import Any
-
 from guards.judge.talos.patches import JSON6902_VERBS
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget, strategic_merge
 from workflows.gitops.kustomize.selectors import matches_target
@@ -49,6 +47,7 @@ def apply_patch(
     if stringify or target is not None:
         patch = stringify_metadata(patch, "labels", "annotations")
 
+    # All objects are selected before any is patched, so that an error in the target is the one reported.
     if target is None:
         named_resource = _find_named_resource(resources, Object(patch))
         selection = [resource is named_resource for resource in resources]
@@ -86,9 +85,11 @@ def _find_named_resource(resources: list[Object], patch: Object) -> Object:
     if matches:
         raise KustomizeError(f"{len(matches)} objects are meant by {patch}")
 
-    similar = [resource for resource in resources if (resource.kind, resource.name) == (patch.kind, patch.name)]
-    hint = f"; there is {similar[0].root.text('apiVersion')} {similar[0]}" if similar else ""
-    raise MissingTarget(f"there is no {patch.root.text('apiVersion')} {patch} to patch{hint}")
+    problem = f"there is no {patch.root.text('apiVersion')} {patch} to patch"
+    for resource in resources:
+        if (resource.kind, resource.name) == (patch.kind, patch.name):
+            raise MissingTarget(f"{problem}; there is {resource.root.text('apiVersion')} {resource}")
+    raise MissingTarget(problem)
 
 
 def _apply_merge_patch(resource: Object, patch: YamlNode, options: YamlNode | None) -> Object | None:
@@ -244,10 +245,10 @@ def _set_or_remove_item(node: YamlNode, key: str, rest: list[str], value: YamlNo
 
 def _is_json_equal(node: YamlNode, other: YamlNode) -> bool:
     """Return whether two nodes are equal as JSON, where 1 differs from true."""
-    return bool(_tag_booleans(node.to_python()) == _tag_booleans(other.to_python()))
+    return _tag_booleans(node.to_python()) == _tag_booleans(other.to_python())
 
 
-def _tag_booleans(value: Any) -> Any:
+def _tag_booleans(value: object) -> object:
     """Pair each scalar with whether it is a boolean, because in Python `True == 1`."""
     if isinstance(value, dict):
         return {key: _tag_booleans(child) for key, child in value.items()}

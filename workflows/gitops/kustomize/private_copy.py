@@ -15,7 +15,6 @@ The copy is built when `KustomizeBuilder` cannot build the original. For example
 import json
 import os
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from workflows.gitops.kustomize.limits import HELM_CHART_KEYS
 from workflows.gitops.kustomize.reader import folder_contains, is_inline, is_remote
@@ -46,7 +45,7 @@ BUILTIN_TRANSFORMERS = frozenset(
 )
 """The transformers that are part of kustomize, and whose keys `_rewrite_transformer` knows."""
 
-Rewrite = Callable[[YamlNode], Any]
+Rewrite = Callable[[YamlNode], object]
 """Takes a YAML value, copies any files that it names, and returns what to write in its place."""
 
 
@@ -65,8 +64,7 @@ class KustomizationCopy:
         self.has_load_restrictions = restricted
         self.text_by_path: dict[str, str] = {}  # the content of the copy, by relative path
         self.source_paths: set[str] = set()  # the files of the tree that were copied
-        self._copy_folders: dict[str, str] = {}
-        """The generated name (k0, k1, ...) of each copied folder, by its path in the tree."""
+        self._copy_folders: dict[str, str] = {}  # the generated name (k0, k1, ...) of each copied folder of the tree
         self._including_folders: list[str] = []  # the folders whose kustomizations are being copied, outermost first
         self._size = 0
 
@@ -87,7 +85,7 @@ class KustomizationCopy:
         rewritten = _KustomizationRewriter(self, folder, copy_folder).rewrite(content or originals[0])
         self._including_folders.pop()
 
-        fields: dict[str, Any] = {"resources": [], **rewritten}
+        fields: dict[str, object] = {"resources": [], **rewritten}
         if not self._including_folders:
             # The outermost kustomization keeps the objects in input order, which `restore_locations` relies on.
             fields["sortOptions"] = {"order": "fifo"}
@@ -114,15 +112,16 @@ class _KustomizationRewriter:
         self._folder = folder
         self._folder_in_copy = copy_folder
 
-    def rewrite(self, content: YamlNode) -> dict[str, Any]:
+    def rewrite(self, content: YamlNode) -> dict[str, object]:
         """Copy the files that the kustomization names, and return it with their new paths."""
         # `generators` lists plugins, so it is left out of the copy. Its files are read only to check that they exist.
         for entry in content.items("generators"):
             if not is_inline(entry):
                 self._read_text(self._resolve_path(entry))
 
+        copied = {key: node for key, node in content.entries().items() if key not in (*OMITTED_KEYS, "generators")}
         return _rewrite_mapping(
-            _without(content, *OMITTED_KEYS, "generators"),
+            YamlNode(copied, content.place),
             plain_keys="apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels "
             "images imageTags replicas vars generatorOptions",
             resources=self._copy_resources,
@@ -140,11 +139,10 @@ class _KustomizationRewriter:
             openapi=self._copy_openapi,
         )
 
-    def _copy_openapi(self, openapi: YamlNode) -> dict[str, Any]:
+    def _copy_openapi(self, openapi: YamlNode) -> dict[str, object]:
         return _rewrite_mapping(openapi, plain_keys="version", path=self._copy_file)
 
-    def _copy_data_generators(self, entries: YamlNode) -> list[dict[str, Any]]:
-        """Rewrite the entries of `configMapGenerator` or `secretGenerator`."""
+    def _copy_data_generators(self, entries: YamlNode) -> list[dict[str, object]]:
         plain_keys = "name namespace behavior type literals options"
         return [
             _rewrite_mapping(
@@ -153,7 +151,7 @@ class _KustomizationRewriter:
             for entry in _require_list(entries)
         ]
 
-    def _copy_patches(self, entries: YamlNode) -> list[dict[str, Any]]:
+    def _copy_patches(self, entries: YamlNode) -> list[dict[str, object]]:
         return [
             _rewrite_mapping(entry, plain_keys="target options", path=self._copy_file, patch=_patch_text)
             for entry in _require_list(entries)
@@ -169,17 +167,20 @@ class _KustomizationRewriter:
             return f"../{self._copy.add_kustomization(path)}"
         return self._copy_file(entry)
 
-    def _copy_replacements(self, entries: YamlNode) -> list[Any]:
+    def _copy_replacements(self, entries: YamlNode) -> list[dict[str, object]]:
         return [
             _rewrite_mapping(entry, plain_keys="source sourceValue targets", path=self._copy_file)
             for entry in _require_list(entries)
         ]
 
     def _copy_strategic_patches(self, entries: YamlNode) -> list[str]:
-        return [
-            self._store(entry.text()) if is_inline(entry) else self._copy_file(entry)
-            for entry in _require_list(entries)
-        ]
+        names = []
+        for entry in _require_list(entries):
+            if is_inline(entry):
+                names.append(self._store(entry.text()))
+            else:
+                names.append(self._copy_file(entry))
+        return names
 
     def _copy_transformers(self, entries: YamlNode) -> list[str]:
         return [self._copy_transformer_entry(entry) for entry in _require_list(entries)]
@@ -197,7 +198,7 @@ class _KustomizationRewriter:
             texts += [_to_json(self._rewrite_transformer(item.root)) for item in transformers]
         return self._store("\n---\n".join(texts))
 
-    def _rewrite_transformer(self, config: YamlNode) -> dict[str, Any]:
+    def _rewrite_transformer(self, config: YamlNode) -> dict[str, object]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in BUILTIN_TRANSFORMERS:
             raise CopyError(f"the transformer {config.text('kind')} is not run")
         return _rewrite_mapping(
@@ -211,16 +212,15 @@ class _KustomizationRewriter:
         )
 
     def _copy_keyed_files(self, entries: YamlNode) -> list[str]:
-        return [self._copy_keyed_file(entry) for entry in _require_list(entries)]
-
-    def _copy_keyed_file(self, entry: YamlNode) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`. The key is made explicit, because the file gets a new name."""
-        key, _, file = entry.text().rpartition("=")
-        key = key or os.path.basename(file)
-        copied_name = self._copy_file(YamlNode(file, entry.place))
-        return f"{key}={copied_name}"
+        keyed_files = []
+        for entry in _require_list(entries):
+            key, _, file = entry.text().rpartition("=")
+            copied_name = self._copy_file(YamlNode(file, entry.place))
+            keyed_files.append(f"{key or os.path.basename(file)}={copied_name}")
+        return keyed_files
 
-    def _copy_files(self, entries: YamlNode) -> list[Any]:
+    def _copy_files(self, entries: YamlNode) -> list[str]:
         return [self._copy_file(entry) for entry in _require_list(entries)]
 
     def _copy_file(self, entry: YamlNode) -> str:
@@ -261,7 +261,7 @@ def _is_malformed(kustomization: YamlNode) -> bool:
     return any(kustomization_form.find_violations(kustomization))
 
 
-def _rewrite_mapping(node: YamlNode, plain_keys: str, **rewriters: Rewrite) -> dict[str, Any]:
+def _rewrite_mapping(node: YamlNode, plain_keys: str, **rewriters: Rewrite) -> dict[str, object]:
     """Rewrite a YAML mapping, and refuse an unknown key.
 
     The space-separated keys in `plain_keys` are copied unchanged. Each keyword argument gives the function for its key.
@@ -282,16 +282,12 @@ def _name_and_namespace(metadata: YamlNode) -> dict[str, str]:
     return {key: metadata.text(key) for key in ("name", "namespace") if metadata.text(key)}
 
 
-def _without(node: YamlNode, *keys: str) -> YamlNode:
-    return YamlNode({key: child for key, child in node.entries().items() if key not in keys}, node.place)
-
-
 def _patch_text(node: YamlNode) -> str:
     """Return a patch as text, which kustomize requires. Older Flux Kustomizations have it as an object."""
     return node.text() or _to_json(node.to_python())
 
 
-def _to_json(content: Any) -> str:
+def _to_json(content: object) -> str:
     return json.dumps(content, ensure_ascii=False, default=str)
 
 

@@ -68,10 +68,8 @@ class KustomizationReader:
         if separator := _SEPARATOR_WITH_CONTENT.search(text):
             line = text[: separator.start()].count("\n") + 1
             build.add_error(SourceLocation(path, line), "`---` is not alone on its line")
-        return [
-            Object(stringify_metadata(resource.root, "annotations"))
-            for resource in self.document_cache.read_objects(path)
-        ]
+        resources = self.document_cache.read_objects(path)
+        return [Object(stringify_metadata(resource.root, "annotations")) for resource in resources]
 
     def check_load_allowed(self, folder: str, path: str, entry: YamlNode, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
@@ -136,8 +134,7 @@ class KustomizationReader:
     def _read_patch_file(self, folder: str, entry: YamlNode, path_node: YamlNode, build: Build) -> list[YamlNode]:
         path = os.path.normpath(f"{folder}/{path_node.value}")
         # A patch at a URL is not read. That is an error only if it could change an object that `verify` checks.
-        may_patch_checked_object = any(resource.is_checked_kind for resource in build.objects)
-        severity = Severity.ERROR if may_patch_checked_object else Severity.WARNING
+        severity = Severity.ERROR if build.has_checked_objects else Severity.WARNING
         if _report_if_url(str(path_node.value), path_node, build, severity):
             return []
         if not self.check_load_allowed(folder, path, path_node, build):
@@ -190,7 +187,6 @@ def _check_json_patch(patch: str, place: SourceLocation, build: Build) -> None:
 
 
 def folder_contains(folder: str, path: str) -> bool:
-    """Whether the path is the folder, or in or below it."""
     if folder == "." and not path.startswith(("..", "/")):
         return True
     folder_with_slash = os.path.join(folder, "")
@@ -221,5 +217,6 @@ def _why_invalid(document: YamlNode) -> str | None:
         return "is not an object"
     if not document.text("kind"):
         return "has no kind"
-    unnamed = not document.text("metadata", "name") and not document.text("kind").endswith("List")
-    return "has no metadata.name" if unnamed else None
+    if not document.text("metadata", "name") and not document.text("kind").endswith("List"):
+        return "has no metadata.name"
+    return None

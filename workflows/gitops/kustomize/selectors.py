@@ -7,7 +7,7 @@ from workflows.gitops.kustomize.merge import KustomizeError
 from workflows.gitops.objects import Object
 from workflows.yamls.located import YamlNode
 
-_CLUSTER_SCOPED_BY_GROUP = {
+CLUSTER_SCOPED_KINDS = {
     "": ["ComponentStatus", "Namespace", "Node", "PersistentVolume"],
     "admissionregistration.k8s.io": ["MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"],
     "apiextensions.k8s.io": ["CustomResourceDefinition"],
@@ -21,9 +21,7 @@ _CLUSTER_SCOPED_BY_GROUP = {
     "scheduling.k8s.io": ["PriorityClass"],
     "storage.k8s.io": ["CSIDriver", "CSINode", "StorageClass", "VolumeAttachment"],
 }
-CLUSTER_SCOPED = frozenset((group, kind) for group, kinds in _CLUSTER_SCOPED_BY_GROUP.items() for kind in kinds)
-"""The (group, kind) pairs that kustomize treats as cluster-scoped. It treats all custom resources as namespaced."""
-_NO_NAMESPACE = "_non_namespaceable_"
+"""The kinds that kustomize treats as cluster-scoped, by API group. It treats all custom resources as namespaced."""
 _MAX_REPETITIONS = 3
 _MAX_PATTERN_CHARS_IN_MESSAGE = 60
 
@@ -44,8 +42,8 @@ def effective_namespace(item: Object, namespace: str) -> str:
 
     An empty `namespace` becomes `default`. A cluster-scoped object gets a fixed placeholder.
     """
-    if (item.group, item.kind) in CLUSTER_SCOPED:
-        return _NO_NAMESPACE
+    if item.kind in CLUSTER_SCOPED_KINDS.get(item.group, ()):
+        return "_non_namespaceable_"
     return namespace or "default"
 
 

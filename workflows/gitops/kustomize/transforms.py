@@ -10,10 +10,9 @@ An object also remembers its `former_names`. If a base renames `web` to `prod-we
 """
 
 from dataclasses import dataclass
-from typing import Any
 
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
-from workflows.gitops.kustomize.selectors import CLUSTER_SCOPED, effective_namespace
+from workflows.gitops.kustomize.selectors import CLUSTER_SCOPED_KINDS, effective_namespace
 from workflows.gitops.objects import Object
 from workflows.yamls.located import YamlNode
 
@@ -32,8 +31,7 @@ class NamespaceOverride:
     namespace_node: YamlNode
 
 
-Identity = tuple[str, str, str, str, str]
-"""What tells objects apart in kustomize: (group, version, kind, namespace, name)."""
+Identity = tuple[str, str, str, str, str]  # in kustomize: (group, version, kind, namespace, name)
 
 
 def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Object], list[NamespaceOverride]]:
@@ -48,7 +46,7 @@ def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Ob
     for resource in resources:
         if (resource.group, resource.kind) == ("", "Namespace"):
             updated.append(resource.with_root(_with_metadata(resource, "name", namespace)))
-        elif (resource.group, resource.kind) in CLUSTER_SCOPED:
+        elif resource.kind in CLUSTER_SCOPED_KINDS.get(resource.group, ()):
             updated.append(resource)
         else:
             updated.append(resource.with_root(_with_metadata(resource, "namespace", namespace)))
@@ -74,16 +72,18 @@ def set_replicas(resources: list[Object], replica: YamlNode) -> list[Object]:
     """
     name = replica.text("name")
     count = replica.entries().get("count", YamlNode(0, replica.place))
-    selected = [
-        resource
-        for resource in resources
-        if resource.kind in SCALABLE_KINDS and _has_current_or_former_name(resource, name)
-    ]
-    if not selected:
+    updated = []
+    has_match = False
+    for resource in resources:
+        if resource.kind in SCALABLE_KINDS and _has_current_or_former_name(resource, name):
+            resource = _with_replicas(resource, count)
+            has_match = True
+        updated.append(resource)
+    if not has_match:
         raise MissingTarget(
             f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALABLE_KINDS))}; patch other kinds"
         )
-    return [_with_replicas(resource, count) if resource in selected else resource for resource in resources]
+    return updated
 
 
 def _with_replicas(resource: Object, count: YamlNode) -> Object:
@@ -112,7 +112,6 @@ def add_metadata_entries(resource: Object, field: str, pairs: dict[str, YamlNode
 
 
 def _with_metadata(resource: Object, key: str, value: YamlNode) -> YamlNode:
-    """Return a copy of the object's YAML in which `metadata.<key>` is set to `value`."""
     old_metadata = resource.root.at("metadata")
     place = old_metadata.place if old_metadata else resource.root.place
     entries = resource.root.entries("metadata") | {key: value}
@@ -157,11 +156,10 @@ def stringify_metadata(root: YamlNode, *fields: str) -> YamlNode:
 
 
 def _with_entry(mapping: YamlNode, key: str, value: YamlNode) -> YamlNode:
-    """Return a copy of a YAML mapping in which `key` is set to `value`."""
     return YamlNode({**mapping.value, key: value}, mapping.place)
 
 
-def _format_scalar(value: Any) -> str:
+def _format_scalar(value: object) -> str:
     if value is None:
         return "null"
     if isinstance(value, bool):

@@ -17,7 +17,6 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from workflows.gitops.accounting.accounts import ChangeTracer
-from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.accounting.warnings import doubts_to_warnings
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.model import ClusterKey, PoolChange
@@ -51,7 +50,9 @@ def collect_findings(
     verify_candidates += _new_candidates(after, before, candidates + verify_candidates)
     candidates += _drop_template_duplicates(verify_candidates, missing_templates)
 
-    doubts = _unexplained_doubts(tracer, _relevant_findings(tree_candidates))
+    # A doubt needs no warning if a finding at its place gives the cause. The rule `unread` only repeats the doubt.
+    explained_places = {finding.place for finding in _relevant_findings(tree_candidates) if finding.rule != "unread"}
+    doubts = [doubt for doubt in tracer.doubts if doubt.location not in explained_places]
     shown = list(doubts_to_warnings(doubts, base_revision))
     shown += tracer.findings
     shown += _relevant_findings(candidates)
@@ -59,13 +60,6 @@ def collect_findings(
     candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
     shown_keys = {_finding_key(finding) for finding in shown}
     return shown, len(candidate_keys - shown_keys)
-
-
-def _unexplained_doubts(tracer: ChangeTracer, findings: list[VerifyFinding]) -> list[Doubt]:
-    """Return the changes of unknown effect that need a warning, because no finding at their place gives the cause."""
-    # The rule `unread` only says that a source could not be read, which repeats the doubt.
-    explained_places = {finding.place for finding in findings if finding.rule != "unread"}
-    return [doubt for doubt in tracer.doubts if doubt.location not in explained_places]
 
 
 def _drop_template_duplicates(
@@ -109,11 +103,12 @@ def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
     for cluster_key, changes in rollouts.items():
         names.add((cluster_key.destination, cluster_key.cluster_name))
         names.update((cluster_key.destination, change.pool.name) for change in changes)
-    return {
-        applier
-        for applier, manifest in tree.checked_objects
-        if pruned.has_machines(manifest) and (applier.destination_cluster_id, manifest.name) in names
-    }
+
+    rolling_appliers = set()
+    for applier, manifest in tree.checked_objects:
+        if pruned.has_machines(manifest) and (applier.destination_cluster_id, manifest.name) in names:
+            rolling_appliers.add(applier)
+    return rolling_appliers
 
 
 def _change_candidates(

@@ -18,7 +18,6 @@ from workflows.gitops.tree import Tree
 from workflows.live.insight import Insight, Level
 
 RULE = "gate"
-_POLICY_KIND = "ValidatingAdmissionPolicy"
 _PERMIT_NAME_PREFIX = permit_name("")
 
 
@@ -27,8 +26,8 @@ class _GateKey(NamedTuple):
     cluster: str
 
 
-def report_gate_changes(after: Tree, before: Tree, accounting: ChangeTracer) -> Iterator[Insight]:
-    """Yield a notice for each new gate, and record each removed gate in `accounting` as a change of unknown effect.
+def report_gate_changes(after: Tree, before: Tree, tracer: ChangeTracer) -> Iterator[Insight]:
+    """Yield a notice for each new gate, and record each removed gate in `tracer` as a change of unknown effect.
 
     The removed gate may be holding outdated machines right now, which the files do not show.
     """
@@ -58,14 +57,19 @@ def report_gate_changes(after: Tree, before: Tree, accounting: ChangeTracer) -> 
                 ),
                 is_always_reported=True,
             )
-            accounting.add_doubt(doubt, parts)
+            tracer.add_doubt(doubt, parts)
 
 
 def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:
     """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
-    manifests = [manifest for _, manifest in tree.checked_objects]
-    policies = {manifest.name: manifest for manifest in manifests if manifest.kind == _POLICY_KIND}
-    namespaces = {manifest.name: manifest for manifest in manifests if manifest.kind == "Namespace"}
+    policies = {}
+    namespaces = {}
+    for _, manifest in tree.checked_objects:
+        if manifest.kind == "ValidatingAdmissionPolicy":
+            policies[manifest.name] = manifest
+        elif manifest.kind == "Namespace":
+            namespaces[manifest.name] = manifest
+
     for applier, binding in tree.checked_objects:
         permit = bound_permit_name(binding)
         if not permit or explain_inactive_binding(tree, applier, binding):

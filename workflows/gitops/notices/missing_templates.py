@@ -44,10 +44,8 @@ class MissingTemplate:
 
     cluster_key: ClusterKey
     reference: TemplateReference
-    finding: VerifyFinding
-    """An error if the template is certainly missing, or a warning if it may be applied from elsewhere."""
-    is_new: bool
-    """True if the previewed commits caused the problem, by adding the reference or removing the template."""
+    finding: VerifyFinding  # an error if it is certainly missing, a warning if it may be applied from elsewhere
+    is_new: bool  # the commits caused the problem, by adding the reference or removing the template
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,23 +87,18 @@ def find_missing_templates(
                 continue
 
             predecessors = _predecessors(reference, old_templates, references_by_text)
-            finding = _report_missing(after, applier, reference, predecessors)
-            finding = _apply_waiver(after, cluster_key, reference, finding)
+            finding = _report_missing(after, applier, cluster_key, reference, predecessors)
             yield MissingTemplate(cluster_key, reference, finding, is_new=not was_missing)
 
 
 def _report_missing(
-    tree: Tree, applier: Applier, reference: TemplateReference, predecessors: list[_Template]
+    tree: Tree, applier: Applier, cluster_key: ClusterKey, reference: TemplateReference, predecessors: list[_Template]
 ) -> VerifyFinding:
     if _is_certainly_missing(tree, applier, reference, predecessors):
-        return _missing_template_error(tree, reference)
-    return report_unchecked_reference(reference, "it may be applied from outside this tree")
+        finding = _missing_template_error(tree, reference)
+    else:
+        finding = report_unchecked_reference(reference, "it may be applied from outside this tree")
 
-
-def _apply_waiver(
-    tree: Tree, cluster_key: ClusterKey, reference: TemplateReference, finding: VerifyFinding
-) -> VerifyFinding:
-    """Lower the finding to a warning if the cluster's `waive` parameter covers this template."""
     if is_waived(read_list_parameter(tree, cluster_key, "waive"), RULE, reference.name):
         return replace(finding, severity=Severity.WARNING, description=f"waived: {finding.description}")
     return finding
@@ -135,8 +128,11 @@ def _predecessors(
     # An old template in the API group of another current reference was replaced by that reference, not by this one.
     groups_of_other_templates = {other.group for other in references_by_text.values()}
     groups_of_other_templates.discard(reference.group)
-    no_longer_used = [old for text, old in old_templates.items() if text not in references_by_text]
-    return [old for old in no_longer_used if old.group not in groups_of_other_templates]
+    predecessors = []
+    for text, old in old_templates.items():
+        if text not in references_by_text and old.group not in groups_of_other_templates:
+            predecessors.append(old)
+    return predecessors
 
 
 def _template_references(tree: Tree, applier: Applier, manifest: Object) -> list[TemplateReference]:
@@ -144,7 +140,9 @@ def _template_references(tree: Tree, applier: Applier, manifest: Object) -> list
 
     If the manifest is a Cluster, return the template references in its ClusterClass.
     """
-    source = topology.find_cluster_class(tree, applier, manifest) if manifest.is_kind(CLUSTER) else manifest
+    source: Object | None = manifest
+    if manifest.is_kind(CLUSTER):
+        source = topology.find_cluster_class(tree, applier, manifest)
     if source is None:
         return []
     templates = []
@@ -188,11 +186,10 @@ def _has_same_kind_and_namespace(reference: TemplateReference, manifest: Object)
 
 
 def _missing_template_error(tree: Tree, reference: TemplateReference) -> VerifyFinding:
-    alternatives = {
-        manifest.name
-        for applier, manifest in tree.applied_objects
-        if applier.is_deployed and _has_same_kind_and_namespace(reference, manifest)
-    }
+    alternatives = set()
+    for applier, manifest in tree.applied_objects:
+        if applier.is_deployed and _has_same_kind_and_namespace(reference, manifest):
+            alternatives.add(manifest.name)
     text = f"refers to {reference}, which this tree does not apply, so no new machine can be created"
     if alternatives:
         text += f"; it applies {join_truncated(sorted(alternatives), _MAX_LISTED_ALTERNATIVES)}"

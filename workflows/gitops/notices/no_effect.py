@@ -13,7 +13,6 @@ It looks at, in this order:
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.judge.successor import SERVER_KEYS
@@ -41,13 +40,6 @@ from workflows.gitops.tree import CLUSTERCTL_VARIABLE, AppliedObject, ObjectChan
 RULE = "no-effect"
 
 
-class _InputEdit(NamedTuple):
-    """An edit to an object from which new machines are made."""
-
-    manifest: Object
-    first_changed_field: FieldPath
-
-
 def find_ineffective_edits(
     after: Tree, before: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]
 ) -> Iterator[VerifyFinding]:
@@ -64,7 +56,9 @@ def find_ineffective_edits(
 
         pool_changes = rollouts.get(cluster_key_of(after, object_change.after), ())
         if any(change.pool.kind == pool.kind and change.pool.name == pool.name for change in pool_changes):
-            yield from _warn_if_paused(pool)
+            if path := find_pause_field(pool):
+                text = "is paused, so no machine is replaced until that ends"
+                yield make_warning(RULE, pool, pool.place(*path), text)
             yield from _warn_of_pure_renames(find_renamed_templates(after, before, object_change))
         else:
             yield from _warn_of_ignored_field(object_change)
@@ -72,11 +66,6 @@ def find_ineffective_edits(
 
     yield from _warn_of_ignored_inputs(after, object_changes, idle_pools)
     yield from _warn_of_unused_templates(after, object_changes)
-
-
-def _warn_if_paused(pool: Object) -> Iterator[VerifyFinding]:
-    if path := find_pause_field(pool):
-        yield make_warning(RULE, pool, pool.place(*path), "is paused, so no machine is replaced until that ends")
 
 
 def _warn_of_pure_renames(templates: Iterable[tuple[Object, Object]]) -> Iterator[VerifyFinding]:
@@ -105,12 +94,12 @@ def _warn_of_ignored_inputs(
 ) -> Iterator[VerifyFinding]:
     """Warn about each edited object that only new machines read, if a pool that uses it keeps its machines."""
     # Two destinations can have objects of the same name, so objects are told apart by identity.
-    edits_by_id: dict[int, _InputEdit] = {}
+    edits_by_id: dict[int, tuple[Object, FieldPath]] = {}  # each with its first changed field
     for object_change in object_changes:
         _, new = object_change.after
         _, old = object_change.before
         if paths := _changed_input_paths(new, old):
-            edits_by_id[id(new)] = _InputEdit(new, first_changed_field=paths[0])
+            edits_by_id[id(new)] = new, paths[0]
     if not edits_by_id:
         return
 
@@ -121,15 +110,15 @@ def _warn_of_ignored_inputs(
                 pool_names_by_id.setdefault(id(manifest), set()).add(pool.name)
 
     for manifest_id, pool_names in pool_names_by_id.items():
-        yield _ignored_input_warning(edits_by_id[manifest_id], pool_names)
+        yield _ignored_input_warning(*edits_by_id[manifest_id], pool_names)
 
 
-def _ignored_input_warning(edit: _InputEdit, pool_names: set[str]) -> VerifyFinding:
-    field = short_field_name(edit.first_changed_field)
+def _ignored_input_warning(manifest: Object, path: FieldPath, pool_names: set[str]) -> VerifyFinding:
+    field = short_field_name(path)
     pools = join_truncated(sorted(pool_names))
-    remedy = "give it a new name" if edit.manifest.group == BOOTSTRAP_GROUP else "refer to a template with a new name"
+    remedy = "give it a new name" if manifest.group == BOOTSTRAP_GROUP else "refer to a template with a new name"
     text = f"{field} has changed, but the machines of {pools} stay as they are; to replace them, {remedy}"
-    return make_warning(RULE, edit.manifest, edit.manifest.place(*edit.first_changed_field), text)
+    return make_warning(RULE, manifest, manifest.place(*path), text)
 
 
 def _warn_of_unused_templates(after: Tree, object_changes: Iterable[ObjectChange]) -> Iterator[VerifyFinding]:
@@ -143,11 +132,10 @@ def _warn_of_unused_templates(after: Tree, object_changes: Iterable[ObjectChange
         references += list_references(manifest)
 
     for template in templates:
-        names_in_use = {
-            reference.name
-            for reference in references
-            if reference.matches_kind(template) and may_be_same_namespace(reference.namespace, template.namespace)
-        }
+        names_in_use = set()
+        for reference in references:
+            if reference.matches_kind(template) and may_be_same_namespace(reference.namespace, template.namespace):
+                names_in_use.add(reference.name)
         if names_in_use and template.name not in names_in_use:
             text = "is new, but no pool refers to it, so no machine gets it"
             yield make_warning(RULE, template, template.place("metadata", "name"), text)
@@ -155,8 +143,10 @@ def _warn_of_unused_templates(after: Tree, object_changes: Iterable[ObjectChange
 
 def _new_templates(after: Tree, object_changes: Iterable[ObjectChange]) -> Iterator[Object]:
     """Yield the templates that the range adds. One with a `${VARIABLE}` in its name is never applied as it is."""
-    kept_objects = [object_change.after for object_change in object_changes]
-    kept_ids = {id(manifest) for _applier, manifest in kept_objects}
+    kept_ids = set()
+    for object_change in object_changes:
+        _, manifest = object_change.after
+        kept_ids.add(id(manifest))
     for _, manifest in after.checked_objects:
         if id(manifest) in kept_ids or CLUSTERCTL_VARIABLE in manifest.name:
             continue

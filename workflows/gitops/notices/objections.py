@@ -56,11 +56,17 @@ def _postponed_pools(changes: list[PoolChange], exempt: tuple[str, ...]) -> list
 
     In enforce mode, a run rolls out the other pools first, and only then rejects these.
     """
-    pools = [change.pool for change in changes]
-    gated_pools = [pool for pool in pools if pool_key(pool.scope, pool.name) not in exempt]
-    workers = [pool for pool in gated_pools if pool.scope is Scope.WORKERS]
-    unsupported = [pool.name for pool in workers if any(check_pool_strategy(pool))]
-    if len(unsupported) == len(gated_pools):  # no other pool can go first
+    unsupported = []
+    can_other_pool_go_first = False
+    for change in changes:
+        pool = change.pool
+        if pool_key(pool.scope, pool.name) in exempt:
+            continue
+        if pool.scope is Scope.WORKERS and any(check_pool_strategy(pool)):
+            unsupported.append(pool.name)
+        else:
+            can_other_pool_go_first = True
+    if not can_other_pool_go_first:
         return []
     return unsupported
 
@@ -136,11 +142,11 @@ def _protection_and_deletion_notices(
 
 def _control_plane_size_errors(after: Tree, reductions: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
     """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
-    remaining_clusters = {
-        cluster_key_of(after, (applier, manifest))
-        for applier, manifest in after.checked_objects
-        if has_machines(manifest)
-    }
+    remaining_clusters = set()
+    for applier, manifest in after.checked_objects:
+        if has_machines(manifest):
+            remaining_clusters.add(cluster_key_of(after, (applier, manifest)))
+
     for cluster_key in sorted(reductions.keys() & remaining_clusters):
         for reduction in reductions[cluster_key]:
             if reduction.scope is not Scope.CONTROL_PLANE:

@@ -49,8 +49,7 @@ class _Settings:
     """The protection that a RolloutPermit's labels and annotations configure."""
 
     budget: int  # how many machines a scale-down may remove if it is not held
-    strict_limit: int | None
-    """How many machines a held scale-down may remove. None without `protect: strict`."""
+    strict_limit: int | None  # how many a held scale-down may remove; None without `protect: strict`
     held_pools: ScaleDownGatedPools
     exempt: list[str]  # the `pool_key` of each pool that is not protected
 
@@ -82,8 +81,7 @@ def protection_notices_from_git(
     for cluster_key in sorted(reductions):
         old_permit = _find_permit(before, cluster_key)
         new_permit = _find_permit(after, cluster_key)
-        was_protected = _read_limit(old_permit, protection.BUDGET_LABEL) is not None
-        if not was_protected:
+        if _read_limit(old_permit, protection.BUDGET_LABEL) is None:  # it was not protected
             continue
 
         was_strict = _read_limit(old_permit, SCALE_DOWN_STEP_LABEL) is not None

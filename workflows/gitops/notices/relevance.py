@@ -57,8 +57,7 @@ class _RangeImpact:
     """The relevant appliers, and what the range changes in them."""
 
     appliers: list[Applier]
-    names_with_machine_changes: set[str]
-    """The display names of the appliers whose pools roll out, or whose machine manifests are edited."""
+    names_with_machine_changes: set[str]  # their pools roll out, or their machine manifests are edited
     names_with_file_changes: set[str]  # the display names of the appliers in which the range changes anything
     shows_supplier_errors: bool  # True if a pool rolls out, or if nothing applies a changed machine manifest
 
@@ -78,7 +77,9 @@ def classify_build_problems(
     impact = _find_impact(tracer, after, before, rolling_appliers)
     range_problems = set(_applier_problems(after, before, impact))
     range_problems.update(_relevant_parse_problems(after, before, tracer.git_range.changed_files))
-    supplier_errors = set(_errors_of_suppliers(after, impact.appliers)) if impact.shows_supplier_errors else set()
+    supplier_errors: set[VerifyFinding] = set()
+    if impact.shows_supplier_errors:
+        supplier_errors.update(_errors_of_suppliers(after, impact.appliers))
 
     for problem in problems:
         if problem in range_problems:
@@ -92,16 +93,20 @@ def classify_build_problems(
 def _find_impact(
     tracer: ChangeTracer, after: Tree, before: Tree, rolling_appliers: Collection[Applier]
 ) -> _RangeImpact:
-    changes = [change for change in tracer.differences if classify_resource(change.latest_object) is Role.MACHINE]
-    changed_paths = [change.latest_object.file_path for change in changes if change.after]
-    unlisted_files = [path for path in changed_paths if path not in after.used_files]
-    direct_labels, all_labels = _find_relevant_appliers(after, before, unlisted_files)
+    names_with_machine_changes = {applier.display_name for applier in rolling_appliers}
+    unlisted_files = []
+    for change in tracer.differences:
+        manifest = change.latest_object
+        if classify_resource(manifest) is not Role.MACHINE:
+            continue
+        names_with_machine_changes.add(change.applier.display_name)
+        if change.after and manifest.file_path not in after.used_files:
+            unlisted_files.append(manifest.file_path)
 
-    rolling_names = {applier.display_name for applier in rolling_appliers}
-    edited_names = {change.applier.display_name for change in changes}
+    direct_labels, all_labels = _find_relevant_appliers(after, before, unlisted_files)
     return _RangeImpact(
         appliers=[applier for applier in after.checked_appliers if applier.display_name in all_labels],
-        names_with_machine_changes=(rolling_names | edited_names) & direct_labels,
+        names_with_machine_changes=names_with_machine_changes & direct_labels,
         names_with_file_changes=tracer.changed_applier_labels,
         shows_supplier_errors=bool(rolling_appliers or unlisted_files),
     )
@@ -158,10 +163,10 @@ def _relevant_parse_problems(after: Tree, before: Tree, changed_files: Collectio
 
 
 def _has_relevant_objects(tree: Tree, path: str) -> bool:
-    return any(
-        _is_relevant_object(manifest) or _is_host_inventory(manifest)
-        for manifest in tree.document_cache.read_objects(path)
-    )
+    for manifest in tree.document_cache.read_objects(path):
+        if _is_relevant_object(manifest) or _is_host_inventory(manifest):
+            return True
+    return False
 
 
 def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> tuple[set[str], set[str]]:
@@ -251,19 +256,18 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 
 def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
     """Yield the labels of the immediate suppliers of these appliers."""
-    consumers = [applier for applier in tree.checked_appliers if applier.display_name in labels]
-    manifests = [applier.manifest for applier in consumers if applier.manifest]
     input_files = set()
     dependencies = set()
-    for manifest in manifests:
+    for consumer in tree.checked_appliers:
+        manifest = consumer.manifest
+        if consumer.display_name not in labels or manifest is None:
+            continue
         input_files.add(manifest.file_path)
         input_files.update(resource.file_path for resource in find_referenced_objects(tree, manifest))
         for dependency in manifest.root.items("spec", "dependsOn"):
             dependencies.add((manifest.kind, dependency.text("name")))
 
     for applier in tree.checked_appliers:
-        is_dependency = False
-        if applier.manifest:
-            is_dependency = (applier.manifest.kind, applier.manifest.name) in dependencies
+        is_dependency = applier.manifest and (applier.manifest.kind, applier.manifest.name) in dependencies
         if is_dependency or applier.file_paths & input_files:
             yield applier.display_name

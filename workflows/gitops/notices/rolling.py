@@ -74,9 +74,10 @@ def _has_runs(tree: Tree, cluster_key: ClusterKey, cluster_tree: Tree) -> bool:
     """Return whether the tree applies the WorkflowTemplate or the gate for the cluster that `cluster_tree` selects."""
     if read_run_parameters(tree, cluster_key):
         return True
-    return any(
-        is_gated(tree, applier, manifest) for applier, manifest in cluster_tree.checked_objects if manifest.is_pool
-    )
+    for applier, manifest in cluster_tree.checked_objects:
+        if manifest.is_pool and is_gated(tree, applier, manifest):
+            return True
+    return False
 
 
 def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str]:
@@ -103,7 +104,6 @@ def object_name_of(finding: VerifyFinding) -> str:
 
 
 def _changes_minor_version(change: PoolChange) -> bool:
-    """Return whether the change moves to another Kubernetes minor version."""
     old_major_minor = parse_version_numbers(change.old_version)[:2]
     new_major_minor = parse_version_numbers(change.pool.version)[:2]
     return old_major_minor != new_major_minor

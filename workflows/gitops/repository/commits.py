@@ -35,8 +35,7 @@ class Commit:
         self._file_and_folder_names: set[str] = set()
         self._links_and_submodules: set[str] = set()  # symlinks and submodules, below which any path may exist
         self._absent_submodules: dict[str, TreeEntry] = {}  # the submodules that are not checked out
-        self.changed_file_names: set[str] = set()
-        """The tracked files that differ between this commit and the working tree."""
+        self.changed_file_names: set[str] = set()  # tracked files that differ between this commit and the working tree
 
         commit = repository.resolve_commit(revision)
         base = commit if revision == tip else repository.find_merge_base(commit, tip)
@@ -90,12 +89,11 @@ class Commit:
         return {name for name in absent_names if new_pins.get(name) != old_pins.get(name)}
 
     def _entries(self) -> dict[str, TreeEntry]:
-        file_entries = {name: file.entry for name, file in self._files.items()}
-        return file_entries | self._absent_submodules
+        return {name: file.entry for name, file in self._files.items()} | self._absent_submodules
 
     @cached_property
     def _untracked_names(self) -> set[str]:
-        """The names of the untracked files in the working tree, including those in submodules."""
+        """The untracked files in the working tree, including those in submodules."""
         repositories = {file.repository for file in self._files.values()}
         repositories.add(self.repository)
         paths = []

@@ -55,7 +55,9 @@ def find_cluster_entries(documents: Iterable[YamlNode]) -> Iterator[ClusterEntry
     """
     for document in documents:
         if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
-            yield from (ClusterEntry(document, node) for node in document.items("clusters") if node.text("name"))
+            for node in document.items("clusters"):
+                if node.text("name"):
+                    yield ClusterEntry(document, node)
 
 
 def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: DocumentCache) -> list[VerifyFinding]:
@@ -83,4 +85,6 @@ def _edit_and_export(generated_path: str) -> str:
 
 
 def export_command(config_file: str) -> str:
-    return "capi-rollout export" + ("" if config_file == CONFIG_FILE else f" --site {shell.quote_path(config_file)}")
+    if config_file == CONFIG_FILE:
+        return "capi-rollout export"
+    return f"capi-rollout export --site {shell.quote_path(config_file)}"

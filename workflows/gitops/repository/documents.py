@@ -34,11 +34,8 @@ class DocumentCache:
         known: "DocumentCache | None" = None,
         is_same: Callable[[str], bool] = lambda path: False,
     ) -> None:
-        """Set up the cache.
-
-        When two commits are compared, most files are identical. A file for which `is_same` returns True is not parsed
-        again, but taken from `known`, the cache of the other commit.
-        """
+        # When two commits are compared, most files are identical. A file for which `is_same` returns True is not
+        # parsed again, but taken from `known`, the cache of the other commit.
         self.file_reader = files
         self.findings_by_path: dict[str, list[VerifyFinding]] = {}  # read and parse errors, by file
         self._other_cache = known

@@ -69,8 +69,7 @@ class Worktree:
 
     def __init__(self, top: str | None = None) -> None:
         self._top = os.path.realpath(top) if top is not None else None
-        self._listed_folder: str | None = None
-        """The folder that was listed last. It serves as the boundary if `top` is unknown."""
+        self._listed_folder: str | None = None  # the folder listed last, which is the boundary if `top` is unknown
         self._real_paths = RealPathCache()
 
     def read_text(self, path: str) -> str | None:

@@ -104,31 +104,30 @@ class Repository:
         if f"parent {commit}" in tip_headers.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
 
-        base = run_git(self.root_path, "merge-base", tip, commit).stdout.decode().strip()
+        base = _run_git(self.root_path, "merge-base", tip, commit).stdout.decode().strip()
         if not base and self._is_shallow:
             raise CommitUnavailable("this shallow clone lacks the merge base", "git fetch --unshallow")
         return base or commit  # unrelated histories have no merge base
 
     def read_tree(self, commit: str) -> dict[str, TreeEntry]:
         entries = {}
-        for line in git_output(self.root_path, "ls-tree", "-r", "-z", commit).split("\0"):
-            if line:
-                header, _, name = line.partition("\t")
-                mode, _type, object_id = header.split()
-                entries[name] = TreeEntry(mode, object_id)
+        for line in _split_records(git_output(self.root_path, "ls-tree", "-r", "-z", commit)):
+            header, _, name = line.partition("\t")
+            mode, _type, object_id = header.split()
+            entries[name] = TreeEntry(mode, object_id)
         return entries
 
     def list_changed_files(self, commit: str) -> set[str]:
         """Return the files that differ from the commit, excluding untracked files and submodules."""
         arguments = ("--name-only", "-z", "--no-renames", "--no-ext-diff", "--no-textconv", "--ignore-submodules=all")
         output = git_output(self.root_path, "diff", *arguments, commit, settings=self._filter_disabling_settings)
-        return {name for name in output.split("\0") if name}
+        return set(_split_records(output))
 
     @property
     def _filter_disabling_settings(self) -> dict[str, str]:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
-        output = run_git(self.root_path, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
-        drivers = {name.rpartition(".")[0] for name in output.split("\0") if name}
+        output = _run_git(self.root_path, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
+        drivers = {name.rpartition(".")[0] for name in _split_records(output)}
         settings = {}
         for driver in drivers:
             for key, value in _NO_FILTER.items():
@@ -146,7 +145,7 @@ class Repository:
 
     @cached_property
     def _staged_blob_ids(self) -> dict[str, str]:
-        """Return the blob id of each file in the git index, by name."""
+        """The blob id of each file in the git index, by name."""
         return {name: entry.object_id for name, entry in self._list_index() if entry.mode != SUBMODULE_MODE}
 
     def submodule_commits(self) -> dict[str, str]:
@@ -155,11 +154,10 @@ class Repository:
 
     def _list_index(self) -> list[tuple[str, TreeEntry]]:
         entries = []
-        for line in git_output(self.root_path, "ls-files", "--stage", "-z").split("\0"):
-            if line:
-                header, _, name = line.partition("\t")
-                mode, object_id, _stage = header.split()
-                entries.append((name, TreeEntry(mode, object_id)))
+        for line in _split_records(git_output(self.root_path, "ls-files", "--stage", "-z")):
+            header, _, name = line.partition("\t")
+            mode, object_id, _stage = header.split()
+            entries.append((name, TreeEntry(mode, object_id)))
         return entries
 
     def is_trackable(self, path: str) -> bool:
@@ -176,8 +174,7 @@ class Repository:
 
     def list_untracked_files(self) -> set[str]:
         """Return the files that git neither tracks nor ignores."""
-        output = git_output(self.root_path, "ls-files", "--others", "--exclude-standard", "-z")
-        return {name for name in output.split("\0") if name}
+        return set(_split_records(git_output(self.root_path, "ls-files", "--others", "--exclude-standard", "-z")))
 
     def remote_urls(self) -> set[str]:
         rows = [line.split() for line in git_output(self.root_path, "remote", "-v").splitlines()]
@@ -244,7 +241,7 @@ def _has_git_folder_above(folder: str) -> bool:
 
 def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None = None) -> str:
     """Run git and return its output. Raises CommitUnavailable if it fails."""
-    process = run_git(folder, *arguments, settings=settings)
+    process = _run_git(folder, *arguments, settings=settings)
     if b"promisor remote" in process.stderr:  # git's term for the remote that has a partial clone's missing files
         raise _partial_clone_error()
     if process.returncode:
@@ -256,11 +253,16 @@ def git_output(folder: str, *arguments: str, settings: Mapping[str, str] | None 
     return process.stdout.decode(errors="surrogateescape")
 
 
+def _split_records(output: str) -> list[str]:
+    """Split what git prints with `-z`."""
+    return [record for record in output.split("\0") if record]
+
+
 def _partial_clone_error() -> CommitUnavailable:
     return CommitUnavailable("this partial clone lacks files of that commit", "git fetch --refetch --no-filter")
 
 
-def run_git(
+def _run_git(
     folder: str, *arguments: str, settings: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
     """Run git and return the completed process. Raises CommitUnavailable if git is not installed."""

@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from guards.shared.messages.text import did_you_mean
 from workflows.gitops.repository.files import FileReader, UnreadableFile
-from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SETTINGS_FILE = ".capi-rollout-verify.yaml"
@@ -33,10 +32,8 @@ def read_settings(files: FileReader, folder: str) -> VerifySettings:
         raise BadSettings(f"{path}: {error}") from error
     except InvalidYaml as error:
         raise BadSettings(f"{path}:{error.place.line}: is not YAML: {error}") from error
-    return _parse_settings(content, path) if content is not None else VerifySettings()
-
-
-def _parse_settings(content: YamlNode, path: str) -> VerifySettings:
+    if content is None:
+        return VerifySettings()
     if not isinstance(content.value, dict):
         raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
 

@@ -15,6 +15,7 @@ from workflows.gitops.appliers.discovery import is_applier
 from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.clusters import topology
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
+from workflows.gitops.kustomize.transforms import NamespaceOverride
 from workflows.gitops.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.gitops.tree import AppliedObject, Tree, folders_above, is_component
 from workflows.terminal import shell
@@ -35,14 +36,13 @@ TOOL_NAME = "capi-rollout"
 
 def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
-    relevant_overrides = []
+    overrides_by_place: dict[SourceLocation, list[NamespaceOverride]] = {}
     for applier in tree.checked_appliers:
         for build in applier.builds:
             for override in build.namespace_overrides:
                 if override.manifest.is_checked_kind or TOOL_NAME in override.manifest.name:
-                    relevant_overrides.append(override)
+                    overrides_by_place.setdefault(override.namespace_node.place, []).append(override)
 
-    overrides_by_place = group_pairs((override.namespace_node.place, override) for override in relevant_overrides)
     for overrides in overrides_by_place.values():
         namespace = overrides[0].namespace_node
         names = dict.fromkeys(str(override.manifest) for override in overrides)
@@ -56,11 +56,11 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
 def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
     for applier, manifest in tree.checked_objects:
-        if manifest.is_kind(CLUSTER) and (node := manifest.root.at("spec", "topology")):
+        if manifest.is_kind(CLUSTER) and manifest.root.at(*topology.TOPOLOGY_PATH):
             for reason in topology.explain_unverified(tree, applier, manifest):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"
                 command = cli_hint("plan", shell.name_or_placeholder(manifest.name, "CLUSTER"))
-                yield make_warning("unread", manifest, node.place, text, next=command)
+                yield make_warning("unread", manifest, manifest.place(*topology.TOPOLOGY_PATH), text, next=command)
 
 
 def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
@@ -68,12 +68,11 @@ def check_external_sources(tree: Tree) -> Iterator[VerifyFinding]:
 
     To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
-    unsupported = [
-        ExternalSource(referrer=manifest, description="what it makes", node=manifest.root)
-        for manifest in tree.raw_objects
-        if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
-    ]
-    unread_sources = [*tree.external_sources, *unsupported]
+    unread_sources = list(tree.external_sources)
+    for manifest in tree.raw_objects:
+        if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS:
+            unread_sources.append(ExternalSource(referrer=manifest, description="what it makes", node=manifest.root))
+
     sources_by_kind = group_pairs((source.referrer.kind, source) for source in unread_sources)
     for kind, sources in sources_by_kind.items():
         first_source = sources[0]
@@ -95,9 +94,12 @@ def check_git_ignored_files(tree: Tree) -> Iterator[VerifyFinding]:
 
     for applier in tree.checked_appliers:
         for build in applier.builds:
-            # A plain folder is applied by hand, so only the files of its objects must be in git.
-            needed_paths = build.file_paths if applier.manifest else {manifest.file_path for manifest in build.objects}
-            if ignored_paths := sorted(path for path in needed_paths if _is_missing_in_other_clones(tree, path)):
+            needed_paths = build.file_paths
+            if not applier.manifest:
+                # A plain folder is applied by hand, so only the files of its objects must be in git.
+                needed_paths = {manifest.file_path for manifest in build.objects}
+            ignored_paths = sorted(path for path in needed_paths if _is_missing_in_other_clones(tree, path))
+            if ignored_paths:
                 yield _ignored_files_finding(tree, applier, build.folder, ignored_paths)
 
 

@@ -50,10 +50,11 @@ def _is_per_cluster(mutex: YamlNode) -> bool:
 
 def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
+    event_path = ("spec", "resource", LEGACY_WORKER_EVENT)
     for _, manifest in tree.checked_objects:
-        if manifest.is_kind(EVENT_SOURCE) and (event := manifest.root.at("spec", "resource", LEGACY_WORKER_EVENT)):
+        if manifest.is_kind(EVENT_SOURCE) and manifest.root.at(*event_path):
             text = f"has the event {LEGACY_WORKER_EVENT}, must not: {_WORKER_TRIGGER_REASON}"
-            yield make_error("md-upsert", manifest, event.place, text, next=EXPORT_COMMAND)
+            yield make_error("md-upsert", manifest, manifest.place(*event_path), text, next=EXPORT_COMMAND)
 
     for applier, manifest in tree.checked_objects:
         if manifest.is_kind(SENSOR) and _mentions_rollout_template(manifest):
@@ -78,7 +79,5 @@ def _watches_workers(tree: Tree, applier: Applier, dependency: YamlNode) -> bool
     sources = tree.resolve_reference(
         applier, dependency.text("eventSourceName"), lambda manifest: manifest.is_kind(EVENT_SOURCE)
     )
-    return any(
-        source.root.text("spec", "resource", dependency.text("eventName"), "resource") == MACHINE_DEPLOYMENT.plural
-        for _, source in sources
-    )
+    resource_path = ("spec", "resource", dependency.text("eventName"), "resource")
+    return any(source.root.text(*resource_path) == MACHINE_DEPLOYMENT.plural for _, source in sources)

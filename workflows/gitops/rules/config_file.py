@@ -148,16 +148,17 @@ def _find_patch_entries(node: YamlNode) -> Iterator[YamlNode]:
 
 def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
-    earlier = {
-        (entry.config_document.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)
-    }
+    earlier = {}
+    for entry in find_cluster_entries(before.documents):
+        earlier[entry.config_document.place.path, str(entry)] = entry
+
     for entry in find_cluster_entries(tree.documents):
         old = earlier.get((entry.config_document.place.path, str(entry)))
         if old is None or _chooses_watch_mode(entry):
             continue
 
-        enabled_before = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split("."))]
-        if keys := [key for key in enabled_before if _is_unset(entry, key)]:
+        keys = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split(".")) and _is_unset(entry, key)]
+        if keys:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
             yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
 
@@ -187,7 +188,7 @@ def _is_unset(entry: ClusterEntry, key: str) -> bool:
     return entry.find_setting(*key.split(".")) is None
 
 
-class ClusterName(NamedTuple):
+class _ClusterName(NamedTuple):
     """The namespace and name of a cluster. An empty namespace matches any."""
 
     namespace: str
@@ -196,22 +197,25 @@ class ClusterName(NamedTuple):
     def __str__(self) -> str:
         return "/".join(filter(None, self))
 
-    def matches(self, other: "ClusterName") -> bool:
+    def matches(self, other: "_ClusterName") -> bool:
         return self.name == other.name and may_be_same_namespace(self.namespace, other.namespace)
 
-    def is_among(self, others: Iterable["ClusterName"]) -> bool:
+    def is_among(self, others: Iterable["_ClusterName"]) -> bool:
         return any(self.matches(other) for other in others)
 
 
 def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each entry whose cluster the tree lacks, if the tree applies a cluster that has no entry."""
-    entries = {ClusterName(entry.namespace, entry.name): entry.node for entry in find_cluster_entries(tree.documents)}
+    entries = {_ClusterName(entry.namespace, entry.name): entry.node for entry in find_cluster_entries(tree.documents)}
     if not entries:
         return
 
-    occurrences = list(_find_clusters(tree))
-    known_clusters = {cluster for cluster, _ in occurrences}
-    deployed_clusters = {cluster for cluster, is_deployed in occurrences if is_deployed}
+    known_clusters = set()
+    deployed_clusters = set()
+    for cluster, is_deployed in _find_clusters(tree):
+        known_clusters.add(cluster)
+        if is_deployed:
+            deployed_clusters.add(cluster)
     uncovered = [cluster for cluster in sorted(deployed_clusters) if not cluster.is_among(entries)]
     if not uncovered:
         return
@@ -222,7 +226,7 @@ def check_cluster_names(tree: Tree) -> Iterator[VerifyFinding]:
 
 
 def _report_missing_cluster(
-    tree: Tree, configured: ClusterName, entry: YamlNode, uncovered: list[ClusterName]
+    tree: Tree, configured: _ClusterName, entry: YamlNode, uncovered: list[_ClusterName]
 ) -> VerifyFinding:
     is_name_right = any(cluster.name == configured.name for cluster in uncovered)
     key = "namespace" if is_name_right else "name"
@@ -245,16 +249,17 @@ def _report_missing_cluster(
     return make_finding("cluster-name", f"Cluster {configured}", place, text, next=command)
 
 
-def _find_clusters(tree: Tree) -> Iterator[tuple[ClusterName, bool]]:
+def _find_clusters(tree: Tree) -> Iterator[tuple[_ClusterName, bool]]:
     """Yield each cluster that has a Cluster or a pool here, and whether it is deployed.
 
     An exported pool does not count, because it has its cluster's name from the config file.
     """
     for applier, item in tree.applied_objects:
         is_handwritten_pool = item.is_pool and not is_generated(tree.document_cache, item.file_path)
-        names_cluster = item.is_kind(CLUSTER) or is_handwritten_pool
-        if names_cluster and (name := find_cluster_name(tree, (applier, item))):
-            yield ClusterName(item.namespace or applier.default_namespace, name), applier.is_deployed
+        if item.is_kind(CLUSTER) or is_handwritten_pool:
+            name = find_cluster_name(tree, (applier, item))
+            if name:
+                yield _ClusterName(item.namespace or applier.default_namespace, name), applier.is_deployed
 
 
 def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
@@ -273,10 +278,9 @@ def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
         if not text or cluster_name in text:
             return True
 
-    unsupported_appliers = (
-        manifest for _, manifest in tree.applied_objects if (manifest.group, manifest.kind) in UNSUPPORTED_APPLIER_KINDS
-    )
-    for manifest in unsupported_appliers:
+    for _, manifest in tree.applied_objects:
+        if (manifest.group, manifest.kind) not in UNSUPPORTED_APPLIER_KINDS:
+            continue
         if manifest.kind == "GitRepo":  # Fleet applies a repository, which may define anything
             return True
         inputs_text = repr((manifest.name, read_object_inputs(tree, manifest)))

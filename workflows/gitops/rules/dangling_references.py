@@ -38,10 +38,11 @@ def check_references(tree: Tree) -> Iterator[VerifyFinding]:
 
 def _dangling_finding(tree: Tree, reference: TemplateReference) -> VerifyFinding:
     """Return an error if the missing target belongs in this repository, and a warning if it may come from elsewhere."""
-    if unapplied := next((item for _, item in tree.applied_objects if reference.points_to(item)), None):
-        where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
-        text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"
-        return make_warning("reference", reference.referrer, reference.place, text)
+    for _, item in tree.applied_objects:
+        if reference.points_to(item):
+            where = f"{item.root.place.path}:{item.root.place.line}"
+            text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"
+            return make_warning("reference", reference.referrer, reference.place, text)
 
     same_kind = sorted({str(item) for _, item in tree.applied_objects if reference.matches_kind(item)})
     if same_kind or reference.group in (BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP):

@@ -85,7 +85,8 @@ def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[
 
     for entry in entries:
         for node, file in list_generator_files(entry):
-            if (text := tree.document_cache.read_text(file)) and is_encrypted(text):
+            text = tree.document_cache.read_text(file)
+            if text and is_encrypted(text):
                 remedy = USE_SOPS_HINT if applier.flux_manifest else USE_KSOPS_HINT
                 message = f"{node.value} is included without being decrypted: {remedy}"
                 # The repository does not show what applies a plain folder. It may be Flux, with decryption.

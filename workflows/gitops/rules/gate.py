@@ -190,7 +190,6 @@ def bound_permit_name(item: Object) -> str:
 
 
 def _find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | None:
-    """Return the ValidatingAdmissionPolicyBinding of the gate of the object's cluster, or None."""
     permit = permit_name(find_cluster_name(tree, (applier, manifest)))
     for other_applier, binding in tree.index_visible_objects(applier, bound_permit_name).get(permit, []):
         namespace = binding.root.text("spec", "paramRef", "namespace")
@@ -214,12 +213,11 @@ def _find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> Cluste
 
 
 def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
-    candidates = tree.index_visible_objects(applier, name_of).get(name, [])
-    return [
-        item
-        for other_applier, item in candidates
-        if other_applier.destination_cluster_id == applier.destination_cluster_id and item.kind == kind
-    ]
+    objects = []
+    for other_applier, item in tree.index_visible_objects(applier, name_of).get(name, []):
+        if other_applier.destination_cluster_id == applier.destination_cluster_id and item.kind == kind:
+            objects.append(item)
+    return objects
 
 
 def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: GatedPool) -> Iterator[ProviderController]:

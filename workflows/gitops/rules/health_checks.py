@@ -21,13 +21,16 @@ STARTUP_TIMEOUT_PATHS = {
 def check_startup_timeouts(tree: Tree) -> Iterator[VerifyFinding]:
     """Check every MachineHealthCheck, including those that Cluster API creates from a Cluster's topology."""
     for applier, item in tree.checked_objects:
-        candidates = topology.derive_health_checks(tree, applier, item) if item.is_kind(CLUSTER) else (item,)
-        for check in candidates:
-            if check.is_kind(MACHINE_HEALTH_CHECK) and check.version in STARTUP_TIMEOUT_PATHS:
+        if item.is_kind(CLUSTER):
+            for check in topology.derive_health_checks(tree, applier, item):
                 yield from _check_timeout(check)
+        elif item.is_kind(MACHINE_HEALTH_CHECK):
+            yield from _check_timeout(item)
 
 
 def _check_timeout(item: Object) -> Iterator[VerifyFinding]:
+    if item.version not in STARTUP_TIMEOUT_PATHS:
+        return
     field = STARTUP_TIMEOUT_PATHS[item.version]
     try:
         timeout = parse_health_check(item.plain_data, item.version).startup_timeout

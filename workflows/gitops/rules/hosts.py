@@ -55,8 +55,7 @@ class HostLoss:
     hosts: tuple[Object, ...]  # the manifests of the hosts before the commit
     cause: str  # what happens to the hosts, such as "powered off" or "pruned by Application metal"
     prune_outcome: PruneOutcome
-    evidence_of_use: str
-    """A sentence that shows that one of the hosts has a machine. Empty if the repository does not show it."""
+    evidence_of_use: str  # a sentence that shows that one of the hosts has a machine; empty if git does not show it
 
 
 def check_host_changes(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
@@ -82,8 +81,6 @@ def report_host_loss(loss: HostLoss, since: str) -> VerifyFinding:
 
 
 class _LostHost(NamedTuple):
-    """One host of a `HostLoss`, with what applied it."""
-
     applier: Applier
     host: Object
     cause: str
@@ -143,8 +140,10 @@ def _find_evidence_of_use(before: Tree, lost_hosts: list[AppliedObject]) -> str:
         return ""
 
     pools, all_hosts = _find_pools_and_hosts(before, lost_hosts[0])
-    templates = [pool.infrastructure_template for pool in pools if pool.infrastructure_template]
-    pinned_names = {template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name") for template in templates}
+    pinned_names = set()  # the hosts that a template names directly
+    for pool in pools:
+        if pool.infrastructure_template:
+            pinned_names.add(pool.infrastructure_template.root.text(*TEMPLATE_SPEC_PATH, "serverRef", "name"))
     for _, host in lost_hosts:
         if host.name in pinned_names or _is_marked_in_use(host):
             return f"{host.name} is in use"
@@ -173,9 +172,9 @@ def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Veri
 
         pools, hosts = _find_pools_and_hosts(tree, applied_host)
         for demand in _compute_demands(pools, hosts):
-            has_left_pool = host.name not in demand.host_names and any(
-                pool.can_use_host(old_host) for pool in demand.pools
-            )
+            if host.name in demand.host_names:
+                continue
+            has_left_pool = any(pool.can_use_host(old_host) for pool in demand.pools)
             if has_left_pool and len(demand.host_names) < demand.machine_count:
                 text = (
                     f"its new labels leave {format_count(len(demand.host_names), 'host')} for {demand}. "
@@ -192,8 +191,6 @@ def _labels(host: Object) -> dict[str, str]:
 
 
 class PoolDemand(NamedTuple):
-    """A control plane or a worker pool, with its number of machines and its infrastructure template."""
-
     name: str
     machine_count: int
     infrastructure_template: Object | None

@@ -54,7 +54,8 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
         defines_workers = manifest.is_kind(MACHINE_DEPLOYMENT) or manifest.is_kind(CLUSTER)
         if not defines_workers:
             continue
-        if _stays_gated(tree, before, change):
+        # Both commits need the gate. One that arrives with the change may be applied after the pools.
+        if is_gated(tree, *change.after) and is_gated(before, *change.before):
             continue
 
         if manifest.is_kind(CLUSTER):
@@ -69,18 +70,12 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
         yield from _cluster_findings(pools, since, has_topology=cluster in topology_clusters)
 
 
-def _stays_gated(tree: Tree, before: Tree, change: ObjectChange) -> bool:
-    """Return whether both commits have the gate. One that arrives with the change may be applied after the pools."""
-    return is_gated(tree, *change.after) and is_gated(before, *change.before)
-
-
 def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
     name = manifest.name if manifest.is_kind(CLUSTER) else declared_cluster_name(manifest)
     return _ClusterKey(applier.destination_cluster_id, manifest.namespace or applier.default_namespace, name)
 
 
 def _rolling_deployment(tree: Tree, change: ObjectChange) -> _RollingPool | None:
-    """Return the changed MachineDeployment, or None if it does not roll out or is exempt."""
     applier, deployment = change.after
     fields = find_rollout_fields(change)
     if fields and not is_exempt(tree, applier, deployment, pool=deployment):
@@ -89,12 +84,9 @@ def _rolling_deployment(tree: Tree, change: ObjectChange) -> _RollingPool | None
 
 
 def _rolling_topology_pools(tree: Tree, before: Tree, change: ObjectChange) -> list[_RollingPool]:
-    """Return the pools in a Cluster's `spec.topology` that roll out and are not exempt."""
     applier, cluster = change.after
     pools = find_rolling_pools(TopologyCluster(tree, *change.after), TopologyCluster(before, *change.before))
-    return [
-        _RollingPool(pool, edited_line) for pool, edited_line in pools if not is_exempt(tree, applier, cluster, pool)
-    ]
+    return [_RollingPool(pool, line) for pool, line in pools if not is_exempt(tree, applier, cluster, pool)]
 
 
 def _cluster_findings(pools: list[_RollingPool], since: str, *, has_topology: bool) -> Iterator[VerifyFinding]:
@@ -136,10 +128,10 @@ class TopologyCluster:
         """Return the pool's `failureDomain`, or else that of its class. The node's value is None if neither has one."""
         cluster_class = topology.find_cluster_class(self.tree, self.applier, self.cluster)
         pool_class = topology.find_pool_class(cluster_class, pool)
-        for settings in (pool, pool_class):
-            if settings and (domain := settings.at("failureDomain")):
-                return domain
-        return YamlNode(None, pool.place)
+        domain = pool.at("failureDomain")
+        if domain is None and pool_class:
+            domain = pool_class.at("failureDomain")
+        return domain or YamlNode(None, pool.place)
 
     def find_template(self, pool: YamlNode, role: str) -> tuple[TemplateReference | None, Object | None]:
         """Return the ClusterClass's reference to a pool's template, and the template itself.

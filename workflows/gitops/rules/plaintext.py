@@ -107,17 +107,16 @@ def _check_secret(
     if not is_core_secret:
         return
 
-    unreported = [
-        (key, place)
-        for key, place in plaintext_keys(item)
-        if place not in reported and tree.stores_plaintext(place.path)
-    ]
-    reported.update(place for _, place in unreported)
-    if unreported:
-        _, place = unreported[0]
-        text = f"{', '.join(key for key, _ in unreported)} {_PLAINTEXT_MESSAGE}"
-        command = _encrypt_command(item, place) if suggest_sops else ""
-        yield make_error("plaintext-secret", item, place, text, next=command)
+    keys = []
+    places = []
+    for key, place in plaintext_keys(item):
+        if place not in reported and tree.stores_plaintext(place.path):
+            keys.append(key)
+            places.append(place)
+    reported.update(places)
+    if keys:
+        command = _encrypt_command(item, places[0]) if suggest_sops else ""
+        yield make_error("plaintext-secret", item, places[0], f"{', '.join(keys)} {_PLAINTEXT_MESSAGE}", next=command)
 
 
 def _encrypt_command(secret: Object, place: SourceLocation) -> str:
@@ -170,7 +169,6 @@ def _check_files(tree: Tree, entry: YamlNode, subject: str, secret_files: set[st
 
 
 def list_generator_files(entry: YamlNode) -> list[tuple[YamlNode, str]]:
-    """Return (node, path) for each file that a secretGenerator entry reads."""
     folder = os.path.dirname(entry.place.path) or "."
     return [(node, os.path.normpath(f"{folder}/{name}")) for node, _, name in list_source_files(entry)]
 

@@ -138,4 +138,5 @@ def _worker_replicas(manifest: Object) -> int:
 
 
 def _replicas_path(manifest: Object) -> tuple[str, ...]:
-    return manifest.control_plane_adapter.replicas_path if manifest.control_plane_adapter else ("spec", "replicas")
+    adapter = manifest.control_plane_adapter
+    return adapter.replicas_path if adapter else ("spec", "replicas")

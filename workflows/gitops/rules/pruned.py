@@ -62,11 +62,10 @@ def find_dropped_pools(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Obje
     Each item is (old applier, object, the applier's new manifest). The last is None unless the applier is an
     Application or Kustomization that still exists.
     """
-    new_manifests = {
-        applier.identity: applier.manifest
-        for applier in tree.appliers
-        if applier.manifest and applier.manifest.kind in PRUNE_FIELDS
-    }
+    new_manifests = {}
+    for applier in tree.appliers:
+        if applier.manifest and applier.manifest.kind in PRUNE_FIELDS:
+            new_manifests[applier.identity] = applier.manifest
     broken_applier_ids = _find_broken_applier_ids(tree)
     for applier, resource in before.applied_objects:
         if not applier.is_deployed or not has_machines(resource):
@@ -138,9 +137,10 @@ def find_removed_objects(
     """
     appliers_by_name = group_pairs((_applier_name(applier), applier) for applier in tree.appliers)
     old_counts = Counter(_applier_name(applier) for applier in before.appliers)
-    appliers_by_object = group_pairs(
-        (_object_identity(applier, item), applier) for applier, item in tree.applied_objects if is_relevant(item)
-    )
+    appliers_by_object: dict[tuple[str, ...], list[Applier]] = {}
+    for applier, item in tree.applied_objects:
+        if is_relevant(item):
+            appliers_by_object.setdefault(_object_identity(applier, item), []).append(applier)
 
     for applier, item in _objects_to_compare(tree, before, is_relevant):
         name = _applier_name(applier)

@@ -61,7 +61,7 @@ def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[Verif
     An edit is *forbidden* if it is outside the template's mutable fields. It is an error if the values certainly
     differ, such as two image URLs. If they may only be written differently, such as `60s` and `1m`, it is a warning.
     """
-    for (_new_applier, template), (_old_applier, old) in pair_with_base_objects(tree, before):
+    for (_, template), (_, old) in pair_with_base_objects(tree, before):
         forbidden_paths = find_forbidden_edits(template, old)
         certain_paths = [path for path in forbidden_paths if _is_certain_difference(template, old, path)]
         if certain_paths:
@@ -98,13 +98,11 @@ def is_immutable(item: Object) -> bool:
 
 
 def find_forbidden_edits(template: Object, old: Object) -> list[FieldPath]:
-    """Return the changed fields of a template that must not change."""
     if not is_immutable(template):
         return []
     mutable_prefixes = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(template.kind, ()))
-    return [
-        path for path in find_template_edits(template, old) if not format_field_path(path).startswith(mutable_prefixes)
-    ]
+    edited_paths = find_template_edits(template, old)
+    return [path for path in edited_paths if not format_field_path(path).startswith(mutable_prefixes)]
 
 
 def find_template_edits(template: Object, old: Object) -> list[FieldPath]:
@@ -151,12 +149,9 @@ def _is_zero(value: object) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class ImmutableField:
-    """A field that cannot be changed once its object exists."""
-
     kind: Kind
     field_path: tuple[str, ...]
-    api_version: str = ""
-    """The API version of `kind` in which the field is immutable. Empty if it is immutable in all versions."""
+    api_version: str = ""  # the API version in which the field is immutable; empty for all
     only_removal_is_rejected: bool = False  # whether the field's value may change, so that only its removal is rejected
 
 
@@ -173,7 +168,7 @@ IMMUTABLE_FIELDS = (
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_new_applier, new), (_old_applier, old) in pair_with_base_objects(tree, before):
+    for (_, new), (_, old) in pair_with_base_objects(tree, before):
         violations = (
             *_rejected_edits(new, old, since),
             *_added_topology(new, old, since),
@@ -185,7 +180,6 @@ def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[Ver
 
 
 def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
-    """Yield a location and message for each edit of an immutable field."""
     for field in IMMUTABLE_FIELDS:
         if not new.is_kind(field.kind):
             continue

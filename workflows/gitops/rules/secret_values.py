@@ -73,7 +73,6 @@ _PROVIDER_FORMS: dict[tuple[str, ...], str] = {
 
 
 def plaintext_keys(secret: Object) -> Iterator[tuple[str, SourceLocation]]:
-    """Yield the key and location of each of a Secret's values that is a plaintext secret."""
     for field in ("data", "stringData"):
         for key, node in secret.root.entries(field).items():
             text = "" if node.value is None else str(node.value)
@@ -97,15 +96,15 @@ def holds_only_manifests(secret: YamlNode, text: str) -> bool:
         objects = objects_in(manifest)
         if not objects:  # arbitrary YAML may be a secret
             return False
-        secrets = [item for item in objects if item.kind == "Secret"]
-        if any(list(plaintext_keys(embedded)) for embedded in secrets):
-            return False
+        for item in objects:
+            if item.kind == "Secret" and list(plaintext_keys(item)):
+                return False
     return bool(manifests)
 
 
 def is_secret(key: str, text: str, argo_cd_type: str) -> bool:
     """Return whether a value is a plaintext secret. `argo_cd_type` is the Secret's Argo CD type label, if any."""
-    if is_safe_to_commit(text) or _is_provider_setting(key, text):
+    if _is_safe_to_commit(text) or _is_provider_setting(key, text):
         return False
     if argo_cd_type:
         return _is_argo_cd_credential(key, text)
@@ -119,8 +118,7 @@ def _is_argo_cd_credential(key: str, text: str) -> bool:
     return key not in ARGO_CD_HARMLESS_KEYS or bool(URL_PASSWORD.search(text))
 
 
-def is_safe_to_commit(text: str) -> bool:
-    """Return whether a value is safe to commit: empty, a placeholder, encrypted, or a certificate or public key."""
+def _is_safe_to_commit(text: str) -> bool:
     if not text.strip() or SECRET_PLACEHOLDER.fullmatch(text.strip()):
         return True
     return bool(ENCRYPTED_VALUE.match(text) or PUBLIC_KEY_MATERIAL.fullmatch(text))

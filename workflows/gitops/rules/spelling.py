@@ -19,8 +19,7 @@ TYPO_SIMILARITY = 0.87
 Other projects have kinds with the same names, but in less similar groups.
 """
 _MAX_TYPO_EDITS = 2
-_MAX_COMPARED_CHARACTERS = 64
-"""How much of a kind's name is searched for typos. Comparing very long texts is slow."""
+_MAX_COMPARED_CHARACTERS = 64  # of a kind's name, because comparing very long texts is slow
 KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 

@@ -28,6 +28,7 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_with_base_objects
 from workflows.gitops.clusters.exempt import find_run_parameters
+from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.clusters.successor_reader import SuccessorReader
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
@@ -167,7 +168,6 @@ class _Evaluator:
     def _level_and_text(
         self, applier: Applier, manifest: Object, rule: Rule, problem: RuleFinding
     ) -> tuple[RuleLevel, str]:
-        """Return how to report a problem, given the cluster's waivers and the other pools."""
         waivers = self._waivers(applier, manifest) if problem.level is RuleLevel.ERROR else []
         level, text = format_for_offline(rule, problem, waivers)
 
@@ -183,9 +183,8 @@ class _Evaluator:
         return id(source) in self.usable_server_ids
 
     def _waivers(self, applier: Applier, manifest: Object) -> list[str]:
-        """Return the preconditions that the cluster's `waive` parameter turns off."""
         namespace = manifest.namespace or applier.default_namespace
-        cluster = self.reader.cluster_name(applier, manifest)
+        cluster = find_cluster_name(self.reader.tree, (applier, manifest))
         parameters = find_run_parameters(self.reader.tree, applier, namespace, cluster)
         return parameters.get("waive", "").split(",")
 
@@ -198,6 +197,7 @@ def _find_usable_servers(reader: SuccessorReader, successors: Iterable[Successor
             continue
         problems = judge(successor, talos_rules.RULES)
         faulty_config_ids = {id(problem.config_object) for _, problem in problems if problem.level is RuleLevel.ERROR}
-        usable = [server for server in successor.candidate_servers if id(server) not in faulty_config_ids]
-        manifest_ids |= {id(reader.source_manifest_of(server)) for server in usable}
+        for server in successor.candidate_servers:
+            if id(server) not in faulty_config_ids:
+                manifest_ids.add(id(reader.source_manifest_of(server)))
     return manifest_ids

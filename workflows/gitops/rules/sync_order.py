@@ -224,7 +224,8 @@ def _operator_scripts(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNo
     scripts = []
     for setting in tree.argo_cd_instances.find_setting_definitions(argo_cd, "resourceHealthChecks"):
         for entry in setting.items():
-            if entry.text("kind") == MACHINE_DEPLOYMENT.name and (script := entry.at("check")):
+            script = entry.at("check")
+            if script and entry.text("kind") == MACHINE_DEPLOYMENT.name:
                 scripts.append(script)
     return scripts
 
@@ -258,13 +259,9 @@ def _transitive_dependencies(tree: Tree, applier: Applier) -> set[str]:
             continue
         names = {entry.text("name") for entry in manifest.root.items("spec", "dependsOn")} - dependencies
         dependencies |= names
-        pending += [
-            peer
-            for peer in tree.appliers
-            if peer.destination_cluster_id == applier.destination_cluster_id and _is_named(peer, names)
-        ]
+        for peer in tree.appliers:
+            if peer.destination_cluster_id != applier.destination_cluster_id:
+                continue
+            if peer.flux_manifest and peer.flux_manifest.name in names:
+                pending.append(peer)
     return dependencies
-
-
-def _is_named(applier: Applier, names: set[str]) -> bool:
-    return applier.flux_manifest is not None and applier.flux_manifest.name in names

@@ -95,14 +95,16 @@ def _describe_cause(teardown: Teardown) -> str:
         return f"leaves git{with_protection}, and pruning it"
     if teardown.new_applier_manifest is None:
         return f"loses {teardown.old_applier.display_name}{with_protection}, and deleting that"
-    action = "pruning it" if teardown.prune_outcome is PruneOutcome.DELETED else "a sync with pruning"
-    return f"leaves {teardown.old_applier.display_name}{with_protection}, and {action}"
+    if teardown.prune_outcome is PruneOutcome.DELETED:
+        return f"leaves {teardown.old_applier.display_name}{with_protection}, and pruning it"
+    return f"leaves {teardown.old_applier.display_name}{with_protection}, and a sync with pruning"
 
 
 def format_keep_annotations(applier: Applier) -> str:
     """Name the annotation that prevents pruning. For a plain folder, name both Argo CD's and Flux's."""
-    kinds = [applier.manifest.kind] if applier.manifest else ["Application", "Kustomization"]
-    return " or ".join(f"`{KEEP_ANNOTATIONS[kind]}`" for kind in kinds)
+    if applier.manifest:
+        return f"`{KEEP_ANNOTATIONS[applier.manifest.kind]}`"
+    return f"`{KEEP_ANNOTATIONS['Application']}` or `{KEEP_ANNOTATIONS['Kustomization']}`"
 
 
 def _list_lost_clusters(before: Tree, teardown: Teardown) -> list[str]:
@@ -147,16 +149,16 @@ def _list_residents(tree: Tree, before: Tree) -> list[AppliedObject]:
     A RolloutPermit that is still applied is included too. It shows that a cluster exists in its namespace, even if the
     Cluster is not in this repository.
     """
-    permits = {
-        (applier.identity, manifest.key)
-        for applier, manifest in tree.applied_objects
-        if manifest.is_kind(ROLLOUT_PERMIT)
-    }
-    return [
-        (applier, manifest)
-        for applier, manifest in before.applied_objects
-        if applier.is_deployed and (has_machines(manifest) or (applier.identity, manifest.key) in permits)
-    ]
+    permits = set()
+    for applier, manifest in tree.applied_objects:
+        if manifest.is_kind(ROLLOUT_PERMIT):
+            permits.add((applier.identity, manifest.key))
+
+    residents = []
+    for applier, manifest in before.applied_objects:
+        if applier.is_deployed and (has_machines(manifest) or (applier.identity, manifest.key) in permits):
+            residents.append((applier, manifest))
+    return residents
 
 
 def _find_lost_objects(
@@ -164,19 +166,14 @@ def _find_lost_objects(
 ) -> list[AppliedObject]:
     """Return the Clusters and pools that the deletion of one object would take along."""
     applier, manifest = removed
-    in_management_cluster = (
-        (resident_applier, resident)
-        for resident_applier, resident in residents
-        if is_same_cluster(applier, resident_applier)
-    )
     if (manifest.group, manifest.kind) == NAMESPACE_KIND:
         if manifest.name in namespaces.UNDELETABLE_NAMESPACES:  # the API server refuses to delete it
             return []
-        return [resident for resident in in_management_cluster if _is_in_namespace(applier, manifest, resident)]
+        candidates = _in_same_cluster(applier, residents)
+        return [resident for resident in candidates if _is_in_namespace(applier, manifest, resident)]
     if (manifest.group, manifest.kind) == CRD_KIND:
-        return [
-            resident for resident in in_management_cluster if manifest.name in _required_crd_names(before, resident)
-        ]
+        candidates = _in_same_cluster(applier, residents)
+        return [resident for resident in candidates if manifest.name in _required_crd_names(before, resident)]
 
     # A Cluster or a control plane counts only if it also loses some of its protection.
     cluster = find_cluster_name(before, removed)
@@ -188,10 +185,9 @@ def _find_lost_objects(
 
 def _predict_deletion(applier: Applier, manifest: Object, new_applier_manifest: Object | None) -> PruneOutcome:
     # A control plane is owned by its Cluster, and Argo CD prunes no object that has an owner.
-    is_owned = (
-        manifest.is_control_plane and new_applier_manifest is not None and new_applier_manifest.kind == "Application"
-    )
-    return PruneOutcome.KEPT if is_owned else predict_pruning(manifest, applier.manifest, new_applier_manifest)
+    if manifest.is_control_plane and new_applier_manifest and new_applier_manifest.kind == "Application":
+        return PruneOutcome.KEPT
+    return predict_pruning(manifest, applier.manifest, new_applier_manifest)
 
 
 def _can_tear_down(manifest: Object) -> bool:
@@ -229,7 +225,7 @@ def _required_crd_names(tree: Tree, resident: AppliedObject) -> set[str]:
     return {f"{pluralize_kind(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
 
-class Safeguard(NamedTuple):
+class _Safeguard(NamedTuple):
     """One part of a cluster's protection, in a form that can be compared between two commits."""
 
     applier_identity: str
@@ -237,7 +233,7 @@ class Safeguard(NamedTuple):
     name_or_label: str
 
 
-def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[Safeguard]:
+def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set[_Safeguard]:
     """Return the policies, bindings and RolloutPermit labels that implement a cluster's `protect` setting.
 
     They are looked up in the management cluster to which the applier deploys.
@@ -252,21 +248,22 @@ def _find_protection(tree: Tree, applier: Applier, item: Object, cluster: str) -
         return set()  # the policies serve the whole namespace, so alone they show nothing about this cluster
 
     policies = _find_by_name(tree, applier, protection.policy_name(namespace), deletion.policy_name(namespace))
-    return labels | {Safeguard(owner.identity, found.kind, found.name) for owner, found in bindings + policies}
+    objects = {_Safeguard(owner.identity, manifest.kind, manifest.name) for owner, manifest in bindings + policies}
+    return labels | objects
 
 
 def _is_gate_disabled(tree: Tree, applier: Applier, namespace: str) -> bool:
-    return any(
-        (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED
-        for _, manifest in _find_by_name(tree, applier, namespace)
-    )
+    for _, manifest in _find_by_name(tree, applier, namespace):
+        if (manifest.group, manifest.kind) == NAMESPACE_KIND and manifest.label(GATE_LABEL) == GATE_DISABLED:
+            return True
+    return False
 
 
-def _find_permit_labels(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Iterator[Safeguard]:
+def _find_permit_labels(tree: Tree, applier: Applier, namespace: str, cluster: str) -> Iterator[_Safeguard]:
     for owner, permit in _find_by_name(tree, applier, permit_name(cluster)):
         for key in (protection.BUDGET_LABEL, SCALE_DOWN_STEP_LABEL):
             if permit.label(key) and may_be_same_namespace(permit.namespace, namespace):
-                yield Safeguard(owner.identity, permit.kind, key)
+                yield _Safeguard(owner.identity, permit.kind, key)
 
 
 def _find_by_name(tree: Tree, applier: Applier, *names: str) -> list[AppliedObject]:
@@ -274,4 +271,8 @@ def _find_by_name(tree: Tree, applier: Applier, *names: str) -> list[AppliedObje
     objects = []
     for name in names:
         objects += tree.index_visible_objects(applier, name_of).get(name, [])
-    return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
+    return _in_same_cluster(applier, objects)
+
+
+def _in_same_cluster(applier: Applier, objects: list[AppliedObject]) -> list[AppliedObject]:
+    return [(owner, manifest) for owner, manifest in objects if is_same_cluster(applier, owner)]

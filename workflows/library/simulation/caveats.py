@@ -68,8 +68,10 @@ def list_manual_steps(site: Site, cluster: Cluster, parameters: Parameters, *, r
 
 def _needs_connection(site: Site, cluster: Cluster) -> bool:
     """Return whether runs need more of the workload cluster than its heartbeats, which are optional."""
-    grants = [grant for account in required_accounts(site, cluster) for grant in account.grants]
-    return any(grant not in HEARTBEAT_ACCESS for grant in grants)
+    for account in required_accounts(site, cluster):
+        if any(grant not in HEARTBEAT_ACCESS for grant in account.grants):
+            return True
+    return False
 
 
 def why_submit_is_needed(

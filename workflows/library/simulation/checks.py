@@ -140,7 +140,8 @@ class _SuppliedObjects:
         for resource in self._objects:
             if (resource["apiVersion"], resource["kind"]) != (api_version, kind.name):
                 continue
-            if not _is_in_namespace(resource, namespace):
+            # An empty namespace asks for all of them, and a sample object may omit its own.
+            if namespace and get_str(resource, "metadata", "namespace") not in ("", namespace):
                 continue
             resource_labels = get_dict(resource, "metadata", "labels")
             if all(_matches_term(resource_labels, term) for term in terms):
@@ -150,13 +151,6 @@ class _SuppliedObjects:
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:
     return get_str(resource, "metadata", "namespace"), get_str(resource, "metadata", "name")
-
-
-def _is_in_namespace(resource: Object, namespace: str) -> bool:
-    if not namespace:  # the request is for all namespaces
-        return True
-    own_namespace = get_str(resource, "metadata", "namespace")
-    return not own_namespace or own_namespace == namespace  # a sample object may omit its namespace
 
 
 def _matches_term(labels: Mapping[str, str], term: str) -> bool:

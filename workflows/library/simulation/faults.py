@@ -95,7 +95,6 @@ class FaultInjector:
         return [machine.name for machine in self._machines_at_first_power_off if machine.deleted]
 
     def describe_unused_faults(self) -> list[str]:
-        """Describe the faults that have not been injected yet."""
         return [f"fault {fault._kind} {fault._target}" for fault in self._unused_faults]
 
     def cancel_unused_faults(self) -> None:
@@ -147,9 +146,8 @@ class FaultInjector:
 
         if fault._kind == "power_off":
             if not self._machines_at_first_power_off:
-                self._machines_at_first_power_off = [
-                    machine for machine in self._world.machines() if not machine.deleted
-                ]
+                remaining = [machine for machine in self._world.machines() if not machine.deleted]
+                self._machines_at_first_power_off = remaining
             self._keep_host_off(fault._target)
         elif fault._kind == "failing_check":
             self._fail_checks(fault._target, fault._lasting)
@@ -160,7 +158,9 @@ class FaultInjector:
 
     def _fail_checks(self, name: str, duration: timedelta | None) -> None:
         """Make the named checks fail for `duration`, or forever. An earlier fault that lasts longer still applies."""
-        until = math.inf if duration is None else self._world.engine.elapsed_seconds + duration.total_seconds()
+        until = math.inf
+        if duration is not None:
+            until = self._world.engine.elapsed_seconds + duration.total_seconds()
         for check in select_checks(name, self._checks):
             previous_until = self._failing_until.get(check, until)
             self._failing_until[check] = max(until, previous_until)

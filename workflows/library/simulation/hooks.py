@@ -45,8 +45,6 @@ class HookKey(NamedTuple):
 
 
 class HookOutcome(NamedTuple):
-    """How one attempt of a hook has ended."""
-
     exit_code: int = 0
     result: str = ""
     error: str = ""
@@ -122,12 +120,14 @@ class SimulatedHooks:
     def warnings(self, *, succeeded: bool) -> Iterator[str]:
         """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
         executed_names = {call.name for call in self.calls if call.executed}
-        for phase, name in filter(self._has_code, self.hooks_by_key):
+        for key, hook in self.hooks_by_key.items():
+            if not self._has_code(key):
+                continue
             # A test of a failed run may expect that the hook is not called.
-            if succeeded and name not in executed_names:
-                yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
-            for difference in self._differences_from_real_run(phase, self.hooks_by_key[HookKey(phase, name)]):
-                yield f"{phase} hook {name} {difference}"
+            if succeeded and hook.name not in executed_names:
+                yield f"hook {hook.name} was never called. Next: add its pool to `changed`, or do not pass the hook"
+            for difference in self._differences_from_real_run(key.phase, hook):
+                yield f"{key.phase} hook {hook.name} {difference}"
 
     def _differences_from_real_run(self, phase: Phase, hook: Hook) -> Iterator[str]:
         """Yield the ways in which this hook's simulated calls may mislead the test's author about a real run."""
@@ -165,8 +165,8 @@ class SimulatedHooks:
             )
 
         got_empty_prepared = any(not call.values["prepared"] for call in calls)
-        before_calls = [call for call in self.calls if call.phase == Phase.BEFORE_MACHINE.value]
-        before_hook_was_assumed = any(not call.executed for call in before_calls)
+        before_phase = Phase.BEFORE_MACHINE.value
+        before_hook_was_assumed = any(call.phase == before_phase and not call.executed for call in self.calls)
         if "prepared" in arguments and got_empty_prepared and before_hook_was_assumed:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 

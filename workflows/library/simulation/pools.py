@@ -49,8 +49,8 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
 def build_full_size_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> Blueprint:
     """Return the cluster of `build_blueprint`, but with no pool smaller than the config file says."""
     configured_sizes: dict[str, int | None] = {}
-    if control_plane := cluster.control_plane:
-        configured_sizes = dict.fromkeys((CONTROL_PLANE, control_plane.name), control_plane.replicas)
+    if cluster.control_plane:
+        configured_sizes = dict.fromkeys((CONTROL_PLANE, cluster.control_plane.name), cluster.control_plane.replicas)
     configured_sizes |= worker_sizes(cluster)
 
     full_sizes = dict(requested)

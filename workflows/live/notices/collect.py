@@ -22,7 +22,7 @@ from guards.core.rollout.rules.pause_commands import pause_commands, pause_remed
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.shared.messages.cli_hints import CLUSTERS
-from guards.shared.messages.remedies import Start, inspection_remedy
+from guards.shared.messages.remedies import Remedy, Start, inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, notice_from_finding, sort_by_severity
@@ -58,9 +58,13 @@ from workflows.live.situation import Situation
 def collect_notices(situation: Situation) -> tuple[Insight, ...]:
     """Return all the errors, warnings and notes that `status` shows for the cluster, most severe first."""
     notices: list[Insight] = []
+    remedies: list[Remedy] = []
     for source in NOTICE_SOURCES:
-        notices += source(situation)
-    if any(remedy.start for notice in notices for remedy in notice.remedies):
+        for notice in source(situation):
+            notices.append(notice)
+            remedies += notice.remedies
+
+    if any(remedy.start for remedy in remedies):
         start = _predict_start(situation)
         notices = [_with_start(situation, start, notice) for notice in notices]
     return sort_by_severity(notices)
@@ -92,6 +96,7 @@ def _budget_violation_notices(situation: Situation) -> Iterator[Insight]:
         return
 
     commands_to_pause = pause_commands(poll.snapshot)
+    # A machine that is still starting needs no repair.
     down_machines = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_starting(poll, machine)]
     describe_command = describe_machines(poll, *down_machines) if down_machines else ""
     repair = inspection_remedy("repair the unavailable machines", describe_command)
@@ -104,7 +109,9 @@ def _budget_violation_notices(situation: Situation) -> Iterator[Insight]:
         commands = commands_to_pause or repair.commands
 
     repair_remedies = suggest_remedies(poll, active=bool(situation.active_run)) or (repair,)
-    pause_remedies = [pause_remedy(commands_to_pause)] if commands_to_pause else []
+    remedies = repair_remedies
+    if commands_to_pause:
+        remedies = (pause_remedy(commands_to_pause), *repair_remedies)
     yield Insight(
         level=Level.ERROR,
         rule=violations[0].rule,
@@ -112,7 +119,7 @@ def _budget_violation_notices(situation: Situation) -> Iterator[Insight]:
         impact=impact,
         commands=commands,
         headline="More machines are unavailable than the budget allows",
-        remedies=(*pause_remedies, *repair_remedies),
+        remedies=remedies,
         avoid=(
             "Do not delete a machine that may hold the last copy of some data.",
             *warn_against_new_run(situation, repair_remedies),

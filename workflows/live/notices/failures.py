@@ -43,13 +43,12 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     if failure is None:
         return
 
-    was_stopped = failure.result.is_stop and not _has_hook_failed(failure)
-    verb = "was stopped" if was_stopped else _failure_verb(failure)
-    is_harmless = was_stopped or failure.exit is Exit.INTERRUPTED
+    verb = _failure_verb(failure)
+    is_harmless = failure.was_stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.cause_messages[:_MAX_CAUSES_SHOWN])
     rule = _rule_to_cite(situation, failure)
 
-    if was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
+    if failure.was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
         yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run_name} was stopped")
         return
 
@@ -67,10 +66,6 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     )
 
 
-def _has_hook_failed(failure: RunFailure) -> bool:
-    return "hook" in failure.refusal_rule_ids
-
-
 def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
     """Return the rule that refused the run, or `last-run` if none did or the obstacle is a missing --acknowledge."""
     if failure.refusal_rule_ids and (failure.needs_commit or not unacknowledged_failures(situation)):
@@ -79,6 +74,8 @@ def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
 
 
 def _failure_verb(failure: RunFailure) -> str:
+    if failure.was_stopped:
+        return "was stopped"
     if failure.exit is Exit.INTERRUPTED:
         return "was interrupted"
     return "was refused" if failure.result.label == Decision.REFUSED else "failed"
@@ -86,7 +83,7 @@ def _failure_verb(failure: RunFailure) -> str:
 
 def _headline(poll: Poll, failure: RunFailure, verb: str) -> str:
     """Return how the run ended, with the most specific cause that is known."""
-    if _has_hook_failed(failure):
+    if failure.has_hook_failed:
         return f"The last run {verb}: a hook did not succeed"
     for rule in failure.refusal_rule_ids:
         if cause := look_up_rule(rule).headline:
@@ -129,7 +126,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
         verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
         return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
-    if _has_hook_failed(failure) or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
+    if failure.has_hook_failed or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
 
     current_remedies = list(suggest_remedies(situation.poll))

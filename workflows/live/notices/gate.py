@@ -31,7 +31,6 @@ _MAX_OVERRIDE_TEXT_LENGTH = 500  # the notice quotes free text from whoever open
 
 
 def gate_health_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield `status` notices if the admission gate is not enforcing, is misconfigured or could not be tested."""
     snapshot = situation.poll.snapshot
     if situation.mode.warning_message:
         yield Insight(

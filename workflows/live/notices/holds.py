@@ -139,8 +139,7 @@ def _strategy_notices(poll: Poll, pool_plan: PoolGatePlan, finding: Finding) -> 
 
 def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
     """Return a warning if the finding is about a wait that is urgent or has lasted too long, otherwise None."""
-    reported_waits = [wait for wait in poll.run_state.waits if _reports_wait(finding, wait)]
-    wait = next(filter(_can_get_warning, reported_waits), None)
+    wait = _find_wait_to_warn_of(poll, finding)
     if wait is None or not _needs_attention(poll, wait):
         return None
 
@@ -180,8 +179,12 @@ def _is_failing_after_new_commit(poll: Poll, wait: Wait) -> bool:
     return False
 
 
-def _reports_wait(finding: Finding, wait: Wait) -> bool:
-    return (wait.rule, wait.pool, wait.key) == (finding.rule, finding.subject, finding.key)
+def _find_wait_to_warn_of(poll: Poll, finding: Finding) -> Wait | None:
+    for wait in poll.run_state.waits:
+        is_reported = (wait.rule, wait.pool, wait.key) == (finding.rule, finding.subject, finding.key)
+        if is_reported and _can_get_warning(wait):
+            return wait
+    return None
 
 
 def _can_get_warning(wait: Wait) -> bool:
@@ -243,8 +246,10 @@ def can_progress(poll: Poll) -> bool:
 
 def format_unavailable_suffix(poll: Poll) -> str:
     """Return the end of a headline that names the unavailable machines, or "" if there is none."""
-    staying = [machine for machine in poll.snapshot.machines if machine.deleting_since is None]
-    down = [machine.name for machine in staying if not is_available(machine)]
+    down = []
+    for machine in poll.snapshot.machines:
+        if machine.deleting_since is None and not is_available(machine):
+            down.append(machine.name)
     if not down:
         return ""
     verb = "is" if len(down) == 1 else "are"

@@ -69,18 +69,19 @@ def _held_rollout_notice(held_plans: list[PoolGatePlan], submit_remedies: tuple[
     pool_names = join_truncated(pool_plan.pool.name for pool_plan in held_plans)
     message = f"The rollout of {pool_names} is held: no run is active"
     details = [message]
-    next_removals = [pool_plan.allowed_removals[0] for pool_plan in held_plans if pool_plan.allowed_removals]
-    if next_removals:
-        impact = f"{next_removals[0]} goes next, once a run permits it."
-        details.append(impact)
-    else:
-        impact = "Nothing is removed until a run permits it."
+    impact = "Nothing is removed until a run permits it."
+    for pool_plan in held_plans:
+        if pool_plan.allowed_removals:
+            impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
+            details.append(impact)
+            break
     return Insight(level=Level.WARNING, what=message, impact=impact, remedies=submit_remedies, details=tuple(details))
 
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
-    """Return the remedy that submits the next run."""
-    text = "acknowledge the failure and start a run" if unacknowledged_failures(situation) else "start a run"
+    text = "start a run"
+    if unacknowledged_failures(situation):
+        text = f"acknowledge the failure and {text}"
     for record in known_open_replacements(situation):
         successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
@@ -115,8 +116,10 @@ def _open_replacement_notice(
     message = describe_replacement(replacement)
     if host := _awaited_host(situation, replacement):
         reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
-        quorum = ", and that etcd has its quorum without it" if host.scope is Scope.CONTROL_PLANE else ""
-        caution = f"Before you reset that host yourself, check that its data exists elsewhere{quorum}."
+        precaution = "check that its data exists elsewhere"
+        if host.scope is Scope.CONTROL_PLANE:
+            precaution += ", and that etcd has its quorum without it"
+        caution = f"Before you reset that host yourself, {precaution}."
         return Insight(
             level=Level.WARNING,
             rule="freed-host",
@@ -149,12 +152,16 @@ def _awaiting_run_notice(
 ) -> Insight:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
     last_wait_sentences = _describe_last_wait(situation, replacement)
-    workload_wait = _last_workload_wait(situation, replacement)
-    workload_details = split_clauses(f"At its end, {workload_wait.text}") if workload_wait else []
-    workload_remedies = _inspect_or_revert_remedies(situation, workload_wait) if workload_wait else []
+    workload_details = []
+    workload_remedies = []
+    if workload_wait := _last_workload_wait(situation, replacement):
+        workload_details = split_clauses(f"At its end, {workload_wait.text}")
+        workload_remedies = _inspect_or_revert_remedies(situation, workload_wait)
     if has_reverted_successor(situation.poll, replacement):
         workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
-    submit_commands = [command for remedy in submit_remedies for command in remedy.commands]
+    submit_commands: list[str] = []
+    for remedy in submit_remedies:
+        submit_commands += remedy.commands
     skip_offer = _offer_to_skip(situation, replacement)
 
     # A retry that finishes a revert has its own notice, in `unfinished_revert_notices`.
@@ -214,5 +221,9 @@ def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait 
     run_state = situation.lease_state.run_state
     if run_state is None or not needs_workload_comparison(situation.poll, replacement):
         return None
-    waits = [wait for wait in run_state.waits if wait.rule == "workload" and wait.key == replacement.name]
-    return run_state.broken_workloads.get(replacement.successor_name) or next(iter(waits), None)
+    if replacement.successor_name in run_state.broken_workloads:
+        return run_state.broken_workloads[replacement.successor_name]
+    for wait in run_state.waits:
+        if wait.rule == "workload" and wait.key == replacement.name:
+            return wait
+    return None

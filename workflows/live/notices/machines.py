@@ -75,7 +75,6 @@ def last_copy_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def late_machine_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield a warning for each machine that is much slower than usual or has stalled."""
     already_reported = _machines_with_other_notices(situation)
 
     for pool in situation.poll.pools:

@@ -18,6 +18,7 @@ from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import needs_workload_comparison
 from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
 from guards.core.gate.replacements.hooks import find_successor
+from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
@@ -67,9 +68,11 @@ def _can_take_back(situation: Situation, replacement: Replacement) -> bool:
     successor = find_successor(poll, replacement)
     if successor is None or not has_reverted_successor(poll, replacement):
         return False
-    removals = [removal for pool_plan in plan(poll) for removal in pool_plan.allowed_removals]
-    goes_next = any(successor in removal.machines for removal in removals)
-    return (goes_next or is_available(successor)) and can_submit(situation)
+    next_machines: list[Machine] = []
+    for pool_plan in plan(poll):
+        for removal in pool_plan.allowed_removals:
+            next_machines += removal.machines
+    return (successor in next_machines or is_available(successor)) and can_submit(situation)
 
 
 def has_reverted_successor(poll: Poll, replacement: Replacement) -> bool:
@@ -140,5 +143,4 @@ def _may_need_a_retry(situation: Situation, replacement: Replacement) -> bool:
         if reading and reading.passing_since is None:  # the check is failing
             return True
     failure = last_failure(situation)
-    has_hook_failed = failure is not None and "hook" in failure.refusal_rule_ids
-    return has_pending_hooks and has_hook_failed
+    return has_pending_hooks and failure is not None and failure.has_hook_failed

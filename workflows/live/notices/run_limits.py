@@ -30,7 +30,9 @@ def _exceeded_limits(situation: Situation, run_timeout: timedelta | None) -> Ite
     run = situation.active_run
     stored_state = situation.lease_state.run_state
 
-    time_used = snapshot.server_time - run.started_at if run and run.started_at else timedelta(0)
+    time_used = timedelta(0)
+    if run and run.started_at:
+        time_used = snapshot.server_time - run.started_at
     machines_replaced = 0
     if run and stored_state and situation.lease_state.saved_by_run_uid == run.uid:
         time_used -= stored_state.total_wait_duration  # deliberate waits do not count against the deadline

@@ -111,7 +111,9 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
     if run.queued_since:
         ongoing_wait = QueuePeriod(run.queued_since, None)  # it has no end yet
         is_gate_faulty = situation.unintended_gate_gaps or gate_of(situation.poll.snapshot).not_found_message
-        impact = "No timeout runs." if is_gate_faulty else "No timeout runs, and the gate holds the rollout."
+        impact = "No timeout runs, and the gate holds the rollout."
+        if is_gate_faulty:
+            impact = "No timeout runs."
         yield Insight(
             level=Level.INFO,
             what=f"Run {run.name} {ongoing_wait}",

@@ -99,11 +99,8 @@ def finishable_replacements(situation: Situation) -> list[Replacement]:
 
     Unlike a run's `replacements_to_finish`, this includes stored records that the CLI cannot infer.
     """
-    return [
-        replacement
-        for replacement in known_open_replacements(situation)
-        if not awaits_control_plane(situation.poll, replacement)
-    ]
+    records = known_open_replacements(situation)
+    return [record for record in records if not awaits_control_plane(situation.poll, record)]
 
 
 def list_unfinished_steps(situation: Situation) -> list[str]:
@@ -133,8 +130,9 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     continue_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
-    repair_runs = offered_repair_runs(situation.poll) if are_all_pools_gated(situation.poll.snapshot) else []
-    repairs = [repair for repair in repair_runs if not repair.is_last_resort]
+    repairs = []
+    if are_all_pools_gated(situation.poll.snapshot):
+        repairs = [repair for repair in offered_repair_runs(situation.poll) if not repair.is_last_resort]
 
     if can_finish_machine(situation):
         finish_machine = safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine"))

@@ -34,7 +34,6 @@ def resume_command(run: Run, namespace: str) -> str:
 
 
 def argo_suspension_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn if the active run is suspended in Argo, with the commands to resume or stop it."""
     run = situation.active_run
     if run is None or not run.is_suspended_in_argo:
         return

@@ -155,11 +155,11 @@ def _ungated_pool(gap: GateGap) -> UngatedPool:
 
 def _next_removal(poll: Poll, pool_plan: PoolGatePlan) -> NextRemoval:
     """Describe the removals that the plan allows now or, if there are none, the pending ones and their hold."""
-    removals = pool_plan.removals
-    hold = pool_plan.blocking_finding
-    if pool_plan.allowed_removals:
-        removals = pool_plan.allowed_removals
-        hold = None
+    removals = pool_plan.allowed_removals or pool_plan.removals
+    rule = reason = ""
+    if pool_plan.blocking_finding and not pool_plan.allowed_removals:
+        rule = pool_plan.blocking_finding.rule
+        reason = pool_plan.blocking_finding.text_with_remedies
 
     names = []
     for removal in removals:
@@ -169,6 +169,6 @@ def _next_removal(poll: Poll, pool_plan: PoolGatePlan) -> NextRemoval:
         pool=pool_plan.pool.name,
         machines=tuple(names),
         state=admission_state(poll.snapshot, pool_plan.pool),
-        rule=hold.rule if hold else "",
-        reason=hold.text_with_remedies if hold else "",
+        rule=rule,
+        reason=reason,
     )

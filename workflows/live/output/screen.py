@@ -125,27 +125,37 @@ def _pool_table(status: Status, width: int) -> Iterator[StyledLine]:
     pending = status.gate.pending if status.gate else ()
     gate_states = {(removal.kind, removal.pool): removal.state.value for removal in pending}
     rows: list[tuple[str, ...]] = [("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")]
+    styles = []
     for pool in status.pools:
         ready = f"{pool.ready}/{pool.replicas}"
         updated = f"{pool.updated}/{pool.replicas}"
         down = f"{pool.down} ({pool.allowed} allowed)"
         rows.append((pool.name, ready, updated, str(pool.deleting), down, gate_states.get((pool.kind, pool.name), "")))
-    styles = ["yellow" if pool.down else _PLAIN_STYLE for pool in status.pools]
+        styles.append("yellow" if pool.down else _PLAIN_STYLE)
     yield from _table(rows, styles, width)
 
 
 def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLine]:
     """Yield a row for each machine in transition and the next few to be replaced, or with `wide` for every machine."""
-    in_transition = [machine for machine in status.machines if machine.phase not in STEADY_PHASES]
-    outdated = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
-    done = [machine for machine in status.machines if machine.phase is Phase.DONE]
+    in_transition = []
+    outdated = []
+    done = []
+    for machine in status.machines:
+        if machine.phase is Phase.DONE:
+            done.append(machine)
+        elif machine.phase is Phase.OUTDATED:
+            outdated.append(machine)
+        else:
+            in_transition.append(machine)
     steady = (outdated + done) if wide else outdated[:MAX_QUEUED_ROWS]
     shown = in_transition + steady
 
     if shown:
-        heading = ("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")
-        rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
-        styles = ["dim" if machine.phase in STEADY_PHASES else _PLAIN_STYLE for machine in shown]
+        rows: list[tuple[str, ...]] = [("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")]
+        styles = []
+        for machine in shown:
+            rows.append(_machine_row(machine, status.looked_at, wide))
+            styles.append("dim" if machine.phase in STEADY_PHASES else _PLAIN_STYLE)
         yield from _table(rows, styles, width)
     if len(outdated) > MAX_QUEUED_ROWS and not wide:
         yield f"and {len(outdated) - MAX_QUEUED_ROWS} more to be replaced", "dim"

@@ -69,7 +69,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         pools=tuple(_pool_status(situation, pool) for pool in pools),
         machines=tuple(_machine_status(situation, machine) for machine in _sorted_machines(situation.poll)),
         insights=sort_by_severity((*collect_notices(situation), *volume_notices)),
-        safeguards=summarize_safeguards(situation),
+        safeguards=_summarize_safeguards(situation),
         gate=build_gate_status(situation, situation.poll_with_run_scope),
         certificates_expire_at=certificate_rotation.expires_at if certificate_rotation else None,
         explain=cli_command("explain", situation),
@@ -95,8 +95,7 @@ def _sorted_machines(poll: Poll) -> Iterable[Machine]:
         for pool in pools_in_order(poll):
             outdated += outdated_in_deletion_order(poll.snapshot, pool)
     positions = {machine.uid: position for position, machine in enumerate(outdated)}
-    before_all_outdated = -1
-    return sorted(poll.machines, key=lambda machine: positions.get(machine.uid, before_all_outdated))
+    return sorted(poll.machines, key=lambda machine: positions.get(machine.uid, -1))  # the others come first
 
 
 def sort_versions(versions: Iterable[str]) -> tuple[str, ...]:
@@ -122,7 +121,7 @@ def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
 
 
 def build_time_left(situation: Situation) -> TimeLeft | None:
-    """Estimate the rollout's remaining time. Return None if nothing is left or there is no estimate."""
+    """Return None if nothing is left or there is no estimate."""
     estimate = estimate_time_left(situation.poll, situation.pool_timings)
     if estimate is None:
         return None
@@ -136,6 +135,9 @@ def _machine_status(situation: Situation, machine: Machine) -> MachineStatus:
     typical_duration = typical_phase_duration(situation.pool_timings, machine)
     current_phase = machine_phase(machine)
     is_in_maintenance = poll.parameters.enforce and machines_in_maintenance([machine])
+    delay = Delay.NONE
+    if not is_in_maintenance:
+        delay = classify_delay(machine, poll, typical_duration)
     return MachineStatus(
         name=machine.name,
         pool=machine.pool,
@@ -144,35 +146,33 @@ def _machine_status(situation: Situation, machine: Machine) -> MachineStatus:
         state=describe_machine_state(situation, machine),
         since=phase_started_at(machine),
         usual_seconds=int(typical_duration.total_seconds()) if typical_duration else None,
-        delay=Delay.NONE if is_in_maintenance else classify_delay(machine, poll, typical_duration),
+        delay=delay,
         waits_for="" if current_phase in STEADY_PHASES else describe_machine_wait(machine),
         draining=machine.teardown is not None and machine.teardown.reason == "DrainingNode",
     )
 
 
-def summarize_safeguards(situation: Situation) -> Safeguards | None:
+def _summarize_safeguards(situation: Situation) -> Safeguards | None:
     """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
     installed = situation.mode.installed_parameters
     if installed is None:
         return None
 
     # The level of `protect` is read from the labels that it puts on the RolloutPermit. Without one, it is unknown.
-    permit = dict(gate_of(situation.poll.snapshot).raw_object)
+    snapshot = situation.poll.snapshot
+    permit = dict(gate_of(snapshot).raw_object)
     disabled_keys = find_disabled_safeguards(
         installed,
         is_protected=get_label(permit, BUDGET_LABEL) is not None,
         is_strict=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
         tries_hooks=situation.mode.has_hook_trials,
-        can_check_hosts=any(
-            pool.infrastructure_provider in INVENTORY_READERS for pool in situation.poll.snapshot.pools
-        ),
+        can_check_hosts=any(pool.infrastructure_provider in INVENTORY_READERS for pool in snapshot.pools),
     )
     storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
     return Safeguards(off=disabled_keys, storage=tuple(storage))
 
 
 def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None = None) -> RunStatus:
-    """Build the part of the `status` output that describes one run."""
     result = run.result
     looked_at = None
     if lease_holder and lease_holder.matches_run(run) and run.has_monitoring_pod:

@@ -47,7 +47,6 @@ def allow_deletion_command(namespace: str, cluster: str, uid: str = "") -> str:
 
 
 def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
-    """Return the spec of the policy for these Clusters."""
     # A condition selects the Clusters, because `resourceNames` would miss a request that deletes a whole collection.
     is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
     constraints = policy.match_constraints(namespace, clusters=())
@@ -73,5 +72,4 @@ def _message_expression(namespace: str) -> str:
 
 
 def binding_spec(namespace: str) -> Manifest:
-    """Return the spec of the policy's binding."""
     return {"policyName": policy_name(namespace), "validationActions": ["Deny"]}

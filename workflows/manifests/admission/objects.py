@@ -28,8 +28,6 @@ _POLICY_WAVE = -4
 _BINDING_WAVE = -3
 
 _ADMISSION_API_VERSION = "admissionregistration.k8s.io/v1"
-_POLICY_KIND = "ValidatingAdmissionPolicy"
-_BINDING_KIND = "ValidatingAdmissionPolicyBinding"
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _NEVER_PRUNED = {
     _SYNC_OPTIONS: "Prune=false,Delete=false",
@@ -102,29 +100,28 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
     pool_policy = protection.policy_spec(
         run_namespace, namespace, protected_names, site.cluster_api_user, holds_scale_downs=holds_scale_downs
     )
-    policy_specs = {protection.policy_name(namespace): pool_policy}
-    binding_specs = {}
-    for name in protected_names:
-        binding_specs[protection.binding_name(namespace, name)] = protection.binding_spec(namespace, name)
+    policies = [_policy_manifest(protection.policy_name(namespace), pool_policy)]
+    bindings = []
+    for cluster_name in protected_names:
+        name = protection.binding_name(namespace, cluster_name)
+        bindings.append(_binding_manifest(name, protection.binding_spec(namespace, cluster_name)))
 
-    scale_name = protection.scale_policy_name(namespace)
-    policy_specs[scale_name] = protection.scale_policy_spec(
-        run_namespace, namespace, holds_scale_downs=holds_scale_downs
-    )
-    binding_specs[scale_name] = protection.scale_binding_spec(namespace)
+    name = protection.scale_policy_name(namespace)
+    scale_policy = protection.scale_policy_spec(run_namespace, namespace, holds_scale_downs=holds_scale_downs)
+    policies.append(_policy_manifest(name, scale_policy))
+    bindings.append(_binding_manifest(name, protection.scale_binding_spec(namespace)))
 
     # `protect: strict` also rejects the deletion of a Cluster or of its Namespace.
     strict_names = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
     if strict_names:
-        policy_specs[deletion.policy_name(namespace)] = deletion.policy_spec(namespace, strict_names)
-        binding_specs[deletion.policy_name(namespace)] = deletion.binding_spec(namespace)
+        name = deletion.policy_name(namespace)
+        policies.append(_policy_manifest(name, deletion.policy_spec(namespace, strict_names)))
+        bindings.append(_binding_manifest(name, deletion.binding_spec(namespace)))
     if strict_names and namespace not in namespaces.UNDELETABLE_NAMESPACES:
-        policy_specs[namespaces.policy_name(namespace)] = namespaces.policy_spec(namespace)
-        binding_specs[namespaces.policy_name(namespace)] = namespaces.binding_spec(namespace)
-
-    manifests = [_policy_manifest(name, spec) for name, spec in policy_specs.items()]
-    manifests += [_binding_manifest(name, spec) for name, spec in binding_specs.items()]
-    return manifests
+        name = namespaces.policy_name(namespace)
+        policies.append(_policy_manifest(name, namespaces.policy_spec(namespace)))
+        bindings.append(_binding_manifest(name, namespaces.binding_spec(namespace)))
+    return policies + bindings
 
 
 def _gate_policy(site: Site, namespace: str) -> Manifest:
@@ -173,11 +170,12 @@ def _gate_binding(cluster: Cluster) -> Manifest:
 
 
 def _policy_manifest(name: str, spec: Manifest) -> Manifest:
-    return build_manifest(_ADMISSION_API_VERSION, _POLICY_KIND, _metadata(name, _POLICY_WAVE), spec=spec)
+    return build_manifest(_ADMISSION_API_VERSION, "ValidatingAdmissionPolicy", _metadata(name, _POLICY_WAVE), spec=spec)
 
 
 def _binding_manifest(name: str, spec: Manifest) -> Manifest:
-    return build_manifest(_ADMISSION_API_VERSION, _BINDING_KIND, _metadata(name, _BINDING_WAVE), spec=spec)
+    metadata = _metadata(name, _BINDING_WAVE)
+    return build_manifest(_ADMISSION_API_VERSION, "ValidatingAdmissionPolicyBinding", metadata, spec=spec)
 
 
 def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:

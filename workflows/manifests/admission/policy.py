@@ -211,10 +211,9 @@ def _provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequenc
         provider = replace(delete, cluster_name="")  # without the cluster's name, equal providers compare equal
         clusters_by_provider.setdefault(provider, []).append(delete.cluster_name)
 
-    clauses = [
-        provider.build_condition(_cluster_condition(names, clusters))
-        for provider, names in clusters_by_provider.items()
-    ]
+    clauses = []
+    for provider, names in clusters_by_provider.items():
+        clauses.append(provider.build_condition(_cluster_condition(names, clusters)))
     return "\n|| ".join(clauses)
 
 

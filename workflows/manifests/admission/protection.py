@@ -42,7 +42,8 @@ CORE_ACCOUNT = "capi-manager"
 TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
 _OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
 _CLEANUP_USERS = [
-    f"system:serviceaccount:kube-system:{account}" for account in ("generic-garbage-collector", "namespace-controller")
+    "system:serviceaccount:kube-system:generic-garbage-collector",
+    "system:serviceaccount:kube-system:namespace-controller",
 ]
 
 
@@ -152,7 +153,6 @@ def policy_name(namespace: str) -> str:
 
 
 def binding_name(namespace: str, cluster: str) -> str:
-    """Return the name of the binding that applies the pool protection policy to one cluster."""
     return f"{policy_name(namespace)}.{cluster}"
 
 
@@ -162,7 +162,6 @@ def scale_policy_name(namespace: str) -> str:
 
 
 def unprotect_pool_command(namespace: str, cluster: str, pool: str) -> str:
-    """Return the command that lifts the protection of a pool."""
     return cli_hint(f"gate open --pool {pool}", cluster, namespace, "--reason intended")
 
 

@@ -104,7 +104,6 @@ def is_reserved_template_name(name: str) -> bool:
 
 
 def header_comment_lines(manifest: Manifest) -> list[str]:
-    """Return the lines of the comment at the top of an exported WorkflowTemplate."""
     names = {template["name"] for template in manifest["spec"]["templates"]}
     lines = [
         "The templates are in the order of a run. Under `steps`, `- -` waits for the steps before it, and a further",

@@ -44,15 +44,21 @@ def required_inputs(*names: str) -> list[Parameter]:
     return [Parameter(name=name) for name in names]
 
 
+def constant_inputs(values: dict[str, str]) -> list[Parameter]:
+    """Return inputs whose values the template sets itself, so that no caller passes them."""
+    return [Parameter(name=name, value=value) for name, value in values.items()]
+
+
 def forward_inputs(*names: str) -> dict[str, str]:
-    """Return step arguments that forward the named input parameters."""
     return {name: input_tag(name) for name in names}
 
 
 def expression_outputs(**expressions: str) -> list[Parameter]:
     """Return the output parameters of a Steps template."""
-    sources = {name: models.ValueFrom(expression=expression, default="") for name, expression in expressions.items()}
-    return [Parameter(name=name, value_from=source) for name, source in sources.items()]
+    outputs = []
+    for name, expression in expressions.items():
+        outputs.append(Parameter(name=name, value_from=models.ValueFrom(expression=expression, default="")))
+    return outputs
 
 
 def input_parameters(template: Manifest) -> list[Manifest]:

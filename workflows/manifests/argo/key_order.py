@@ -63,7 +63,7 @@ def _called_template_names(template: Manifest) -> Iterator[str]:
             yield hook.get("template", "")
 
 
-def copy_key_order(original: Any, edited: Any) -> Any:
+def copy_key_order(original: object, edited: object) -> Any:
     """Return a copy of `edited` whose keys are in the same order as in `original`, followed by any new keys.
 
     The user's `customize` function edits a manifest through Hera, which sorts its keys again. Restoring their order
@@ -78,7 +78,7 @@ def copy_key_order(original: Any, edited: Any) -> Any:
     return move_name_keys_first(edited)
 
 
-def _find_original_item(item: Any, original_items: list[Any]) -> Any:
+def _find_original_item(item: object, original_items: list[object]) -> object:
     """Return the item of `original_items` that is equal, or else has the same name. None if the item is new."""
     if item in original_items:  # equal mappings can still differ in the order of their keys
         return original_items[original_items.index(item)]
@@ -91,7 +91,7 @@ def _find_original_item(item: Any, original_items: list[Any]) -> Any:
     return None
 
 
-def move_name_keys_first(value: Any) -> Any:
+def move_name_keys_first(value: object) -> Any:
     """Return a copy in which `name`, `template` and `when` are the first keys of every mapping."""
     if isinstance(value, list):
         return [move_name_keys_first(item) for item in value]

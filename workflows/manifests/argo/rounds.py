@@ -38,6 +38,7 @@ from guards.shared.argo.stages import (
 )
 from workflows.manifests.argo.expressions import (
     CONTINUE_ON_FAILURE,
+    constant_inputs,
     expression_outputs,
     expression_tag,
     forward_inputs,
@@ -224,7 +225,6 @@ def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "
     """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
     fixed_values = CLUSTER_INPUTS | FIXED_STEP_INPUTS
     fixed_values["chained"] = "true"  # the pod waits until hooks are due or the following round begins
-    fixed_inputs = [Parameter(name=key, value=value) for key, value in fixed_values.items()]
 
     caller_inputs = required_inputs("round", "sequence", "scope")
     if name == STAGE_TEMPLATE:
@@ -234,7 +234,7 @@ def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "
     return build_guards_script(
         site,
         ROUND,
-        [*caller_inputs, *fixed_inputs],
+        [*caller_inputs, *constant_inputs(fixed_values)],
         name=name,
         title=title,
         outputs=pod_outputs,

@@ -134,9 +134,11 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
 
     name = f"roll-{supervisor.name}"
     supervision_step = QUEUE_TEMPLATE if site.max_concurrent_clusters else "roll"
-    # The latest step comes first: the decision after a restart overrules the one from before the wait.
-    deciding_steps = [CONTINUE_STEP, WAIT_STEP, supervision_step] if shared.wait_steps else [supervision_step]
-    decision = _decision_expression(*deciding_steps)
+    if shared.wait_steps:
+        # The latest step comes first: the decision after a restart overrules the one from before the wait.
+        decision = _decision_expression(CONTINUE_STEP, WAIT_STEP, supervision_step)
+    else:
+        decision = _decision_expression(supervision_step)
 
     with Steps(
         name=name,
@@ -194,11 +196,18 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
     if shared.wait_steps:
         wait_request = {key: step_output("supervise", key) for key in step_names.SUSPENSION_OUTPUTS}
 
+    name = f"supervise-{supervisor.name}"
+    semaphore = None
+    if has_queue:
+        name = f"{QUEUE_TEMPLATE}-{supervisor.name}"
+        limit = models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
+        semaphore = models.Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=limit)])
+
     with Steps(
-        name=f"{QUEUE_TEMPLATE}-{supervisor.name}" if has_queue else f"supervise-{supervisor.name}",
+        name=name,
         inputs=required_inputs(ENFORCED_OUTPUT, RESTARTED_INPUT),
         outputs=expression_outputs(decision=decision, **wait_request),
-        synchronization=_build_semaphore() if has_queue else None,
+        synchronization=semaphore,
     ) as supervision:
         if repeats_preflight:
             # With a queue it always runs, because any run may have waited for the semaphore.
@@ -222,11 +231,6 @@ def _add_supervisor_and_rounds(
             arguments={"id": round_sequence_id, "scope": supervisor.name},
             when=expression_tag(all_of(f"inputs.parameters.{ENFORCED_OUTPUT} != '0'", condition)),
         )
-
-
-def _build_semaphore() -> models.Synchronization:
-    limit = models.ConfigMapKeySelector(name=SEMAPHORE_CONFIG_MAP, key=SEMAPHORE_KEY)
-    return models.Synchronization(semaphores=[models.SemaphoreRef(config_map_key_ref=limit)])
 
 
 def _build_wait_template(site: Site) -> Steps:

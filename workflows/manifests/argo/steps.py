@@ -152,16 +152,16 @@ def _resources(site: Site) -> Resources:
 def shared_pod_settings(site: Site) -> dict[str, Any]:
     """Return the Hera arguments that all our pods share: scheduling, pull Secrets and a restricted security context."""
     pod_template = site.pod_template
-    user_tolerations = [
-        models.Toleration.model_validate(entry.model_dump(by_alias=True)) for entry in pod_template.tolerations
-    ]
+    # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
+    tolerations = [_brief_toleration("not-ready"), _brief_toleration("unreachable")]
+    for entry in pod_template.tolerations:
+        tolerations.append(models.Toleration.model_validate(entry.model_dump(by_alias=True)))
     return {
         "node_selector": pod_template.node_selector or None,
         "image_pull_secrets": [secret.name for secret in pod_template.image_pull_secrets] or None,
         "pod_priority_class_name": pod_template.priority_class_name,
         "security_context": models.PodSecurityContext.model_validate(restricted_pod_context()),
-        # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
-        "tolerations": [_brief_toleration("not-ready"), _brief_toleration("unreachable"), *user_tolerations],
+        "tolerations": tolerations,
     }
 
 
@@ -262,7 +262,6 @@ def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
 def backstop_volumes(
     url_secrets: Iterable[str], kubeconfig_secrets: Iterable[str], talos_secrets: Iterable[str]
 ) -> list[EmptyDirVolume | SecretVolume]:
-    """Return the volumes of a step of the backstop, given the names of its Secrets."""
     return [
         _build_tmp_volume(),
         *_secret_volumes("notify", NOTIFY_FOLDER, url_secrets),
@@ -273,9 +272,10 @@ def backstop_volumes(
 
 def _secret_volumes(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
     """Return a volume for each Secret, named PREFIX-1, PREFIX-2 and so on, and mounted at FOLDER/SECRET."""
-    return [
-        _secret_volume(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)
-    ]
+    volumes = []
+    for number, name in enumerate(secrets, start=1):
+        volumes.append(_secret_volume(f"{prefix}-{number}", f"{folder}/{name}", name))
+    return volumes
 
 
 def _secret_volume(name: str, path: str, secret: str) -> SecretVolume:

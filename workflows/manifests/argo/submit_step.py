@@ -12,6 +12,7 @@ from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.argo.step_names import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT, SUBMIT_VERB
 from guards.shared.naming import SUBMITTER_ACCOUNT
 from workflows.manifests.argo import steps
+from workflows.manifests.argo.expressions import constant_inputs
 from workflows.manifests.argo.isolated import Script, isolate_hera_context
 from workflows.site import Site
 
@@ -28,8 +29,7 @@ def build_submit_template(site: Site) -> Script:
     for spec in USER_PARAMETER_SPECS:
         if spec.name not in CLUSTER_PARAMETERS:
             inputs.append(Parameter(name=spec.name, default=""))
-    fixed_inputs = steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"}
-    inputs += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
+    inputs += constant_inputs(steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"})
 
     outputs = [
         steps.file_output(RUN_OUTPUT, default=""),

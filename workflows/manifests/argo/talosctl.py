@@ -33,7 +33,8 @@ def sidecar_image(site: Site) -> str | None:
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the sidecar added to each step that evaluates preconditions."""
-    if (image_reference := sidecar_image(site)) is None:
+    image_reference = sidecar_image(site)
+    if image_reference is None:
         return template
 
     steps = []

@@ -21,7 +21,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 
 from workflows.manifests.argo import captions
 from workflows.manifests.metadata import Manifest
@@ -35,8 +35,7 @@ _BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "template
 """Keys whose mapping never shares one line: containers, the parameters of a run, and steps."""
 _NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
-_NO_ALIASES = ""
-"""The `anchor_prefix` of a part of the manifest that gets neither anchors nor aliases."""
+_NO_ALIASES = ""  # the `anchor_prefix` of a part of the manifest that gets neither anchors nor aliases
 
 _FRAGILE_WHITESPACE = re.compile(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z")
 """Matches whitespace at the start of a text or at the end of a line, and a blank last line."""
@@ -53,13 +52,6 @@ class _Line:
     def __str__(self) -> str:
         anchor = f"&{self.anchor}" if self.anchor else ""
         return " ".join(part for part in (self.head, anchor, self.value) if part)
-
-
-class _Occurrence(NamedTuple):
-    """The line on which an entry was written, and the name for its anchor in case the entry is repeated."""
-
-    line: _Line
-    anchor_name: str
 
 
 def format_workflow_template(manifest: Manifest) -> str:
@@ -93,7 +85,8 @@ class _Writer:
     """
 
     def __init__(self) -> None:
-        self._first_occurrences: dict[str, _Occurrence] = {}  # by the JSON of a key and its value
+        # By the JSON of a key and its value: where it was written, and the name for its anchor if it is repeated.
+        self._first_occurrences: dict[str, tuple[_Line, str]] = {}
         self._anchors: set[str] = set()
 
     def write_block(self, collection: Manifest | list[Any], indent: str, anchor_prefix: str) -> list[_Line]:
@@ -135,7 +128,7 @@ class _Writer:
         is_worth_an_alias = len(lines) > 1 or key in _ALWAYS_ALIASED_KEYS
         if anchor_prefix != _NO_ALIASES and is_worth_an_alias:
             anchor_name = re.sub(r"[^\w-]", "-", f"{anchor_prefix}-{key}", flags=re.ASCII)
-            self._first_occurrences[entry_json] = _Occurrence(line, anchor_name)
+            self._first_occurrences[entry_json] = (line, anchor_name)
         return lines
 
     def _write_value(self, line: _Line, value: Any, indent: str, anchor_prefix: str) -> list[_Line]:
@@ -190,12 +183,12 @@ def _as_list_item(lines: list[_Line], indent: str) -> list[_Line]:
     return lines
 
 
-def _is_short_item(item: Any) -> bool:
+def _is_short_item(item: object) -> bool:
     """Return whether a list item can share a line with others."""
     return 0 < len(_try_flow_style(item)) <= _SHORT_ITEM_WIDTH
 
 
-def _wrap_flow_items(items: list[Any], indent: str) -> Iterator[_Line]:
+def _wrap_flow_items(items: list[object], indent: str) -> Iterator[_Line]:
     """Yield the rest of a flow sequence, with as many items on each line as fit."""
     row = ""
     for text in map(_try_flow_style, items):
@@ -215,11 +208,11 @@ def _fold_condition(when: str, head: str) -> list[str]:
     return []
 
 
-def _has_children(value: Any) -> bool:
+def _has_children(value: object) -> bool:
     return bool(value) and isinstance(value, dict | list)
 
 
-def _try_one_line(value: Any, head: str) -> str:
+def _try_one_line(value: object, head: str) -> str:
     """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
     text = _try_flow_style(value)
     is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
@@ -251,9 +244,11 @@ def _can_be_literal_block(text: str) -> bool:
     return "\n" in text and is_printable and not _FRAGILE_WHITESPACE.search(text)
 
 
-def _format_scalar(value: Any, *, in_flow: bool) -> str:
+def _format_scalar(value: object, *, in_flow: bool) -> str:
     """Return a scalar as YAML. `in_flow` says that it stands inside `[...]` or `{...}`."""
-    return _format_string(value, in_flow) if isinstance(value, str) else _dump_scalar(value)
+    if isinstance(value, str):
+        return _format_string(value, in_flow)
+    return _dump_scalar(value)
 
 
 @lru_cache(4096)
@@ -268,6 +263,6 @@ def _format_string(text: str, in_flow: bool) -> str:
     return _dump_scalar(text)
 
 
-def _dump_scalar(value: Any) -> str:
+def _dump_scalar(value: object) -> str:
     """Return a scalar as PyYAML writes it in a list, without the leading dash and the line break."""
     return plain.dump([value])[len("- ") : -1]

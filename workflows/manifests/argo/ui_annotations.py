@@ -28,7 +28,6 @@ DRILL_ANNOTATIONS = _ui_annotations(
 
 
 def run_annotations(site: Site) -> dict[str, str]:
-    """Return the annotations with the title and description that the Argo UI shows."""
     if not site.enforced:
         return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE_DESCRIPTION)
     if site.enforced == site.clusters:

@@ -58,7 +58,7 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
 
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
-    required_modules = [module for module, level in find_imports(template).items() if level is ImportNeed.ALWAYS]
+    required_modules = _always_needed(find_imports(template))
     relative = [module for module in required_modules if module.startswith(".")]
     if relative:
         raise UserCodeError(
@@ -66,7 +66,7 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
             f"move that code into the function, or import it by its full name and {CUSTOM_IMAGE_ADVICE}",
         )
 
-    undefined = [name for name, level in find_undefined_names(template).items() if level is ImportNeed.ALWAYS]
+    undefined = _always_needed(find_undefined_names(template))
     if undefined:
         raise UserCodeError(f"it uses {', '.join(undefined)} without importing or defining it", UNDEFINED_NAME_ADVICE)
 
@@ -76,6 +76,10 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
             f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
             f"{CUSTOM_IMAGE_ADVICE}, or move the code into the function",
         )
+
+
+def _always_needed(needs: dict[str, ImportNeed]) -> list[str]:
+    return [name for name, need in needs.items() if need is ImportNeed.ALWAYS]
 
 
 def parse_script(template: Manifest) -> ast.Module | None:
@@ -101,9 +105,10 @@ def find_imports(template: Manifest) -> dict[str, ImportNeed]:
     program = parse_script(template)
     if program is None:
         return {}
-    # If the pod may add modules to those of its image, no import is certain to fail.
-    highest_level = ImportNeed.SOMETIMES if _may_add_modules(template, program) else ImportNeed.ALWAYS
-    return _collect_requirement_levels(program, highest_level, _imported_modules)
+    highest_need = ImportNeed.ALWAYS
+    if _may_add_modules(template, program):  # then no import is certain to fail
+        highest_need = ImportNeed.SOMETIMES
+    return _collect_needs(program, highest_need, _imported_modules)
 
 
 def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
@@ -116,21 +121,15 @@ def find_undefined_names(template: Manifest) -> dict[str, ImportNeed]:
     if "{{" in source or _DEFINES_NAMES_DYNAMICALLY.search(source):
         return {}  # an Argo tag, `import *` or `exec` can define names that the syntax tree does not show
     try:
-        symbols = list(_global_symbols(symtable.symtable(source, "<hook>", "exec")))
+        undefined = _undefined_globals(symtable.symtable(source, "<hook>", "exec"))
     except SyntaxError:
         return {}
-
-    defined = {symbol.get_name() for symbol in symbols if symbol.is_assigned() or symbol.is_imported()}
-    defined.update(dir(builtins))
-    used = {symbol.get_name() for symbol in symbols}
-    # Python itself provides names such as `__file__`.
-    undefined = {name for name in used - defined if not name.startswith("__")}
 
     def find_undefined(node: ast.AST) -> list[str]:
         return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
 
     user_code = [statement for statement in program.body if getattr(statement, "name", "") != _HOOK_WRAPPER]
-    return _collect_requirement_levels(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
+    return _collect_needs(ast.Module(user_code, []), ImportNeed.ALWAYS, find_undefined)
 
 
 def _may_add_modules(template: Manifest, program: ast.Module) -> bool:
@@ -142,8 +141,21 @@ def _may_add_modules(template: Manifest, program: ast.Module) -> bool:
     return bool(_POD_CHANGES_PATH.search(str(pod_settings)))
 
 
+def _undefined_globals(module: symtable.SymbolTable) -> set[str]:
+    used = set()
+    defined = set(dir(builtins))
+    for symbol in _global_symbols(module):
+        used.add(symbol.get_name())
+        if symbol.is_assigned() or symbol.is_imported():
+            defined.add(symbol.get_name())
+    # Python itself provides names such as `__file__`.
+    return {name for name in used - defined if not name.startswith("__")}
+
+
 def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
-    yield from (symbol for symbol in scope.get_symbols() if symbol.is_global())
+    for symbol in scope.get_symbols():
+        if symbol.is_global():
+            yield symbol
     for child in scope.get_children():
         yield from _global_symbols(child)
 
@@ -168,11 +180,15 @@ def _literal_module_names(call: ast.Call) -> list[str]:
     """Return the absolute module names that a call passes literally, as its first argument or as `name=`."""
     arguments = call.args[:1]
     arguments += [keyword.value for keyword in call.keywords if keyword.arg == "name"]
-    literals = [argument.value for argument in arguments if isinstance(argument, ast.Constant)]
-    return [name for name in literals if isinstance(name, str) and not name.startswith(".")]
+    names = []
+    for argument in arguments:
+        match argument:
+            case ast.Constant(str(name)) if not name.startswith("."):
+                names.append(name)
+    return names
 
 
-def _collect_requirement_levels(
+def _collect_needs(
     node: ast.AST, need: ImportNeed, find_names: Callable[[ast.AST], list[str]]
 ) -> dict[str, ImportNeed]:
     """Return how much the code depends on each name that `find_names` sees in it.
@@ -183,7 +199,7 @@ def _collect_requirement_levels(
     needs = dict.fromkeys(find_names(node), need)
     for child in ast.iter_child_nodes(node):
         highest_need = min(need, _need_of_child(node, child))
-        for name, child_need in _collect_requirement_levels(child, highest_need, find_names).items():
+        for name, child_need in _collect_needs(child, highest_need, find_names).items():
             needs[name] = max(child_need, needs.get(name, child_need))
     return needs
 
@@ -202,8 +218,10 @@ def _need_of_child(parent: ast.AST, child: ast.AST) -> ImportNeed:
             return ImportNeed.OPTIONAL
 
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-        return ImportNeed.ALWAYS if _calls_directly(parent, child.name) else ImportNeed.SOMETIMES
-    return ImportNeed.SOMETIMES if isinstance(parent, _BRANCHES) else ImportNeed.ALWAYS
+        is_certain = _calls_directly(parent, child.name)
+    else:
+        is_certain = not isinstance(parent, _BRANCHES)
+    return ImportNeed.ALWAYS if is_certain else ImportNeed.SOMETIMES
 
 
 def _catches_import_errors(handler: ast.ExceptHandler) -> bool:

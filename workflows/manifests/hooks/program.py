@@ -233,9 +233,11 @@ def accepts_keyword(function: Callable[..., Any], name: str) -> bool:
 
 def inspect_parameters(function: Callable[..., Any]) -> dict[str, bool]:
     """Map the name of each of the function's parameters, except `**kwargs`, to whether it is required."""
-    parameters = inspect.signature(function).parameters.values()
-    named = [parameter for parameter in parameters if parameter.kind is not parameter.VAR_KEYWORD]
-    return {parameter.name: parameter.default is parameter.empty for parameter in named}
+    is_required_by_name = {}
+    for name, parameter in inspect.signature(function).parameters.items():
+        if parameter.kind is not parameter.VAR_KEYWORD:
+            is_required_by_name[name] = parameter.default is parameter.empty
+    return is_required_by_name
 
 
 def resolve_annotation(annotation: Any, names: dict[str, Any]) -> Any:
@@ -266,14 +268,13 @@ def _escape_source(source: str) -> str:
     while match := _UNSAFE_SEQUENCE.search(source):
         before = source[: match.start()]
         after = source[match.end() :]
-        doubled_char = source[match.start()]
-        candidates = (before + spelling + after for spelling in _spellings(doubled_char))
-        respelled = next((candidate for candidate in candidates if _parses_to(candidate, tree)), None)
-        if respelled is None:
-            line_index = before.count("\n")
-            line = source.splitlines()[line_index].strip()
+        for spelling in _spellings(source[match.start()]):
+            if _parses_to(before + spelling + after, tree):
+                source = before + spelling + after
+                break
+        else:
+            line = source.splitlines()[before.count("\n")].strip()
             raise UserCodeError(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
-        source = respelled
     return source
 
 
@@ -284,7 +285,8 @@ def _spellings(char: str) -> Iterator[str]:
     yield char + escape  # a string
     yield escape  # a literal brace in an f-string
     for quote in ('"', "'", '"""', "'''"):  # a raw string is split in two
-        yield from (f"{char}{quote} {prefix}{quote}{char}" for prefix in ("r", "rb", "rf"))
+        for prefix in ("r", "rb", "rf"):
+            yield f"{char}{quote} {prefix}{quote}{char}"
         yield f'{quote} "{char}" rf{quote}'  # a literal brace in a raw f-string
 
 

@@ -98,7 +98,7 @@ def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Ho
     return script
 
 
-def _unwrap_script(definition: Any) -> Any:
+def _unwrap_script(definition: object) -> object:
     """Return the Hera Script object behind a function that is decorated with `@script`.
 
     Hera does not expose that object, so it is taken from the function's closure.
@@ -122,14 +122,14 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
             raise UserCodeError(f"{subject} {problem}", advice)
 
 
-def _describe_runner_feature(name: str, annotation: Any) -> str | None:
+def _describe_runner_feature(name: str, annotation: object) -> str | None:
     """Return why the annotation of a parameter, or of `return`, needs Hera's runner. None if it does not."""
     if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
         return "is a Hera Input or Output"
     if get_origin(annotation) is not Annotated:
         return None
 
-    _annotated_type, *markers = get_args(annotation)
+    _annotated_type, *markers = get_args(annotation)  # as in Annotated[str, Parameter(name="node")]
     for marker in markers:
         if isinstance(marker, Artifact):
             return "is annotated as an Artifact, which would not be read or written"
@@ -161,7 +161,7 @@ def _decorator_sets_image(script: Script) -> bool:
     return "image=" in decorators
 
 
-def _is_hera_template(definition: Any) -> bool:
+def _is_hera_template(definition: object) -> bool:
     if inspect.isclass(definition):
         return False
     # Hera has no public method that builds a single template.

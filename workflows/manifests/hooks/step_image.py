@@ -86,7 +86,7 @@ def is_standard_module(module: str) -> bool:
     return (
         top_level in STANDARD_MODULES - UNAVAILABLE_STANDARD_MODULES
         or top_level in ("__future__", "__main__")
-        or _is_private_standard_module(top_level)
+        or (top_level.startswith("_") and top_level in sys.stdlib_module_names)
     )
 
 
@@ -99,10 +99,6 @@ def may_have_module(module: str) -> bool:
         if _is_in_package(module, package) or _is_in_package(package, module):
             return True
     return is_standard_module(module) or module.partition(".")[0] in BUILD_DEPENDENT_MODULES
-
-
-def _is_private_standard_module(name: str) -> bool:
-    return name.startswith("_") and name in sys.stdlib_module_names
 
 
 def _is_in_package(module: str, package: str) -> bool:

@@ -71,10 +71,9 @@ def trial_template(site: Site, phase: Phase, hook: StorageHook, values_input: st
 
 
 def _container(site: Site, arguments: list[str], secrets_by_volume: dict[str, str], values_input: str) -> Manifest:
-    mounts = [
-        {"name": volume, "mountPath": f"{SECRETS_FOLDER}/{secret}", "readOnly": True}
-        for volume, secret in secrets_by_volume.items()
-    ]
+    mounts: list[Manifest] = [{"name": "tmp", "mountPath": "/tmp"}]  # noqa: S108 - in the pod
+    for volume, secret in secrets_by_volume.items():
+        mounts.append({"name": volume, "mountPath": f"{SECRETS_FOLDER}/{secret}", "readOnly": True})
     return {
         "image": site.image.reference,
         "imagePullPolicy": "IfNotPresent",
@@ -86,7 +85,7 @@ def _container(site: Site, arguments: list[str], secrets_by_volume: dict[str, st
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         },
-        "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
+        "volumeMounts": mounts,
     }
 
 

@@ -22,6 +22,7 @@ from guards.shared.argo.hooks import CALL_PARAMETER, DRY_RUN_INPUT, Phase
 from guards.shared.argo.stages import TEMPLATE_REF_STEP
 from workflows.manifests.argo.expressions import (
     expression_tag,
+    forward_inputs,
     input_parameters,
     input_tag,
     inputs_section,
@@ -101,9 +102,12 @@ def workflow_fields(site: Site) -> Manifest:
 
 def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
     """Return the Steps template that runs a phase's hooks in order. `hooks` pairs each with its template."""
-    steps = [build_hook_step(hook, template, hook.name) for hook, template in hooks]
-    if phase is Phase.AFTER_ROLLOUT:
-        steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
+    steps = []
+    for hook, template in hooks:
+        step = build_hook_step(hook, template, hook.name)
+        if phase is Phase.AFTER_ROLLOUT:
+            step["continueOn"] = {"failed": True, "error": True}
+        steps.append(step)
 
     phase_template: Manifest = {"name": phase.template, "inputs": inputs_section([CALL_PARAMETER])}
     if phase is Phase.BEFORE_MACHINE:  # the afterMachine hooks get these results as `prepared`
@@ -125,8 +129,11 @@ def build_hook_step(hook: Hook, template: Manifest, key: str, values: str = "") 
     argument_values[ENCODED_VALUES_INPUT] = expression_tag(f"toBase64(toJson({values_expression}))")
     argument_values |= hook.with_
 
-    declared = [parameter["name"] for parameter in input_parameters(template)]
-    arguments = {name: argument_values[name] for name in declared if name in argument_values}
+    arguments = {}
+    for parameter in input_parameters(template):
+        name = parameter["name"]
+        if name in argument_values:
+            arguments[name] = argument_values[name]
 
     step = {"name": key, "template": template["name"], "when": expression_tag(f"'{key}' in {DECODED_CALL}")}
     if arguments:
@@ -182,8 +189,7 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
 
     template: Manifest = {}
     if input_names:
-        arguments = {name: input_tag(name) for name in input_names}
-        step["arguments"] = {"parameters": name_value_pairs(arguments)}
+        step["arguments"] = {"parameters": name_value_pairs(forward_inputs(*input_names))}
         template["inputs"] = inputs_section(input_names)
     if phase is Phase.BEFORE_MACHINE:  # its result reaches the afterMachine hooks as `prepared`
         template["outputs"] = {"parameters": [result_output("result", TEMPLATE_REF_STEP)]}
@@ -228,8 +234,10 @@ def _has_value(input_parameter: Manifest) -> bool:
 
 def _add_encoded_values(template: Manifest, declared_inputs: dict[str, Manifest]) -> None:
     """Add the inputs of a generated script, and the environment variable from which it reads all its values."""
-    missing_names = [name for name in ("machine", ENCODED_VALUES_INPUT) if name not in declared_inputs]
-    parameters: list[Manifest] = [{"name": name} for name in missing_names]
+    parameters: list[Manifest] = []
+    for name in ("machine", ENCODED_VALUES_INPUT):
+        if name not in declared_inputs:
+            parameters.append({"name": name})
     parameters += declared_inputs.values()
     template["inputs"] = template.get("inputs", {}) | {"parameters": parameters}
 

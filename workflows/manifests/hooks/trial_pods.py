@@ -190,12 +190,13 @@ def _unguarded_imports(node: ast.AST) -> Iterator[str]:
     """Yield the imported modules, except those whose absence the code expects."""
     match node:
         case ast.Import():
-            yield from (alias.name for alias in node.names)
+            for alias in node.names:
+                yield alias.name
         case ast.ImportFrom(level=0, module=str(module)):
             for alias in node.names:
                 yield module if alias.name == "*" else f"{module}.{alias.name}"
         case ast.Try() if any(map(_catches_import_errors, node.handlers)):
-            pass
+            pass  # neither its body nor its fallback is required
         case ast.If() if _IMPORT_GUARD.search(ast.unparse(node.test)):
             pass
         case ast.With() if any(_IMPORT_GUARD.search(ast.unparse(item)) for item in node.items):

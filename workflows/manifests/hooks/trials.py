@@ -16,8 +16,6 @@ no task, but `verdict` is still told about it.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from hera.workflows.parameter import Parameter
-
 from guards.shared.argo.hooks import CALL_PARAMETER, Phase
 from guards.shared.argo.trials import (
     PREPARED_BY_INPUT,
@@ -34,6 +32,7 @@ from guards.shared.argo.trials import (
 )
 from workflows.manifests.argo import talosctl
 from workflows.manifests.argo.expressions import (
+    constant_inputs,
     expression_tag,
     forward_inputs,
     inputs_section,
@@ -83,8 +82,12 @@ def build_templates(site: Site, hook_templates: list[Manifest], *, drill: bool) 
     templates_by_name = {template["name"]: template for template in hook_templates}
     hook_trials = list(_build_hook_trials(site, templates_by_name, drill))
     trials = [hook_trial.trial for hook_trial in hook_trials]
-    trial_templates = [hook_trial.template for hook_trial in hook_trials if hook_trial.template]
-    tasks = [_build_task(hook_trial, trials) for hook_trial in hook_trials if hook_trial.template]
+    trial_templates = []
+    tasks = []
+    for hook_trial in hook_trials:
+        if hook_trial.template:
+            trial_templates.append(hook_trial.template)
+            tasks.append(_build_task(hook_trial, trials))
 
     if talosctl_image := talosctl.sidecar_image(site):
         sidecar = Trial(SIDECAR_TRIAL, "talosctl sidecar", TrialMethod.SIDECAR, _TRIAL_TIMEOUT_SECONDS)
@@ -133,8 +136,7 @@ def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
 def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     """Return the template of the pod that waits for these trials and reports their results."""
     fixed_inputs = CLUSTER_INPUTS | FIXED_STEP_INPUTS | {"trials": encode_trials(trials), "drill": str(drill).lower()}
-    parameters = required_inputs(CALL_PARAMETER)
-    parameters += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
+    parameters = required_inputs(CALL_PARAMETER) + constant_inputs(fixed_inputs)
 
     progress = {} if drill else INITIAL_PROGRESS
     rows = file_output(ROWS_OUTPUT, default="[]")
@@ -203,9 +205,11 @@ def _with_name_and_timeout(trial: Trial, template: Manifest) -> Manifest:
 
 
 def _select_names(trials: list[Trial], phase: Phase, method: TrialMethod) -> list[str]:
-    """Return the names of a phase's trials that use this method."""
-    in_phase = [trial for trial in trials if trial.name.startswith(phase.template)]
-    return [trial.name for trial in in_phase if trial.method is method]
+    names = []
+    for trial in trials:
+        if trial.name.startswith(phase.template) and trial.method is method:
+            names.append(trial.name)
+    return names
 
 
 def _build_task(hook_trial: _HookTrial, trials: list[Trial]) -> Manifest:

@@ -26,8 +26,7 @@ from workflows.site.sections.forms import (
     raise_validation_errors,
 )
 
-MAX_EXPRESSION_CHARS = 4000
-"""Maximum length of an expression or query, in characters."""
+MAX_EXPRESSION_CHARS = 4000  # also of a query
 EXPORT_CONTEXT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
 
@@ -135,6 +134,7 @@ class Objects(ConfigSection):
 
     def spec(self) -> ObjectCheck:
         """Return the form that the steps evaluate. In it, an empty `secret` selects the management cluster."""
+        secret = self.secret if self.cluster == "workload" else ""
         return ObjectCheck(
             api_version=self.api_version,
             kind=self.kind,
@@ -143,7 +143,7 @@ class Objects(ConfigSection):
             namespace=self.namespace or "",
             name=self.name or "",
             selector=self.selector or "",
-            secret=self.secret if self.cluster == "workload" else "",
+            secret=secret,
             allow_empty=self.allow_empty,
         )
 

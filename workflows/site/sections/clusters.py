@@ -255,10 +255,8 @@ class Cluster(ConfigSection):
 class PoolEntry(NamedTuple):
     """A pool that the config file lists, with its position in the file and its key in the run parameters."""
 
-    key_path: KeyPath
-    """Where the pool is within its cluster's entry."""
-    key: str
-    """`control-plane` or `workers/NAME`."""
+    key_path: KeyPath  # where the pool is within its cluster's entry
+    key: str  # `control-plane` or `workers/NAME`
     pool: Pool
 
 

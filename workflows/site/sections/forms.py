@@ -133,7 +133,7 @@ class ConfigSection(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _drop_extension_keys(cls, mapping: Any) -> Any:
+    def _drop_extension_keys(cls, mapping: object) -> object:
         if not isinstance(mapping, dict):
             return mapping
         return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION_PREFIX)}
@@ -169,7 +169,7 @@ def empty_if_blank(value: object) -> object:
     return () if value is None else value
 
 
-def _require_unit(value: Any) -> Any:
+def _require_unit(value: object) -> object:
     if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(value)):
         raise ValueError(f"{value} has no unit; write {value}s, {value}m or {value}h")
     return value

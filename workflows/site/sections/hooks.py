@@ -78,7 +78,7 @@ def _validate_name_length(name: str) -> str:
     return name
 
 
-def _validate_python(code: Any) -> Any:
+def _validate_python(code: object) -> object:
     """Accept FILE:ATTRIBUTE, or an object from a program, such as a function."""
     is_bad_reference = isinstance(code, str) and not re.fullmatch(PYTHON_REFERENCE, code)
     is_plain_data = isinstance(code, dict | list | int | float)

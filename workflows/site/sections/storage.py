@@ -1,7 +1,7 @@
 """The keys `storage` and `volumes`, which say what protects the data on a machine that is wiped."""
 
 from datetime import timedelta
-from typing import TYPE_CHECKING, Annotated, Any, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
@@ -61,7 +61,7 @@ class Storage(ConfigSection):
 
     @model_validator(mode="before")
     @classmethod
-    def _explain_missing_keys(cls, entry: Any) -> Any:
+    def _explain_missing_keys(cls, entry: object) -> object:
         if not isinstance(entry, dict):
             return entry
         has_volume_keys = "driver" in entry or "storageClass" in entry
@@ -108,7 +108,7 @@ class Volumes(ConfigSection):
 
     @model_validator(mode="before")
     @classmethod
-    def _reject_storage_entry(cls, entry: Any) -> Any:
+    def _reject_storage_entry(cls, entry: object) -> object:
         if isinstance(entry, dict) and entry.keys() >= {"kind", "disks"}:
             raise ValueError("a line with kind and disks belongs under storage (docs/storage.md)")
         return entry

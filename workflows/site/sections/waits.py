@@ -19,8 +19,6 @@ from guards.shared.durations import parse_duration
 from guards.shared.windows import parse_window, time_zone
 from workflows.site.sections.forms import ConfigSection, Duration
 
-_EVERY_POOL = ""
-
 
 def _validate_soak(text: str) -> str:
     if parse_duration(text) > timedelta(days=7):
@@ -57,11 +55,13 @@ def encode_canary(site: CanaryConfig, cluster: CanaryConfig, pools: dict[str, Ca
     `pools` is keyed by `control-plane` or `workers/NAME`.
     """
     cluster_settings = _explicit_settings(site) | _explicit_settings(cluster)
-    settings = {_EVERY_POOL: cluster_settings}
+    settings = {"": cluster_settings}  # for the pools without their own
     for key, pool in pools.items():
         if overrides := _explicit_settings(pool):
             settings[key] = cluster_settings | overrides
-    return json.dumps(settings, separators=(",", ":")) if any(settings.values()) else ""
+    if not any(settings.values()):
+        return ""
+    return json.dumps(settings, separators=(",", ":"))
 
 
 def _explicit_settings(level: CanaryConfig) -> dict[str, str | bool]:
@@ -86,7 +86,9 @@ def _normalize_window(text: str) -> str:
         raise ValueError(f"{text!r}: unknown time zone {zone}, expected one like Europe/Berlin") from error
 
     text = " ".join(text.split())
-    return text if zone == given_zone else f"{text.rpartition(' ')[0]} {zone}"
+    if zone == given_zone:
+        return text
+    return f"{text.rpartition(' ')[0]} {zone}"
 
 
 @cache

@@ -232,8 +232,11 @@ def _stall_alarm(poll: Poll, topic: str, budget_violations: list[Finding]) -> Me
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
     days_held = held_duration(poll) // REMINDER_INTERVAL
     key = f"{topic} {poll.run_state.held_since} {days_held}"
-    budget_problems = [*budget_violations, *check_budget_left(poll)]
-    reasons = [*budget_problems, *hidden_workload_findings(poll)] if budget_problems else outline_gate(poll)
+    reasons = [*budget_violations, *check_budget_left(poll)]
+    if reasons:
+        reasons += hidden_workload_findings(poll)
+    else:
+        reasons = outline_gate(poll)
     remedies = [*suggest_remedies(poll, active=True), commands.explain_remedy(poll)]
     causes = prepend_remedies(remedies, reasons)
     return urgent_message(poll, key, *causes, lead=_describe_held_since(poll))

@@ -17,11 +17,9 @@ from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
 
-DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)
-"""The time assumed for a bare-metal machine while no run has measured one."""
+DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)  # assumed for a bare-metal machine while no run has measured one
 
-_DEADLINE_MARGIN = 1.5
-"""The factor by which a suggested deadline exceeds the estimate."""
+_DEADLINE_MARGIN = 1.5  # the factor by which a suggested deadline exceeds the estimate
 
 
 def deadline_warnings(

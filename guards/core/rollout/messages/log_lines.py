@@ -2,6 +2,7 @@
 
 from guards.core.model import Ready
 from guards.core.poll import Poll
+from guards.core.rollout.rules.counts import count_budgets
 from guards.core.verdict import Finding, Verdict
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.argo.stages import MACHINE_WEIGHT
@@ -19,8 +20,15 @@ def verdict_lines(verdict: Verdict) -> list[str | Finding]:
 
     Two polls that see the same state give the same lines.
     """
-    status_lines = [f"  {verdict.message}"] if verdict.exit is None else []  # the final status has its own line
-    return [*verdict.machine_count_lines, *verdict.findings, *status_lines]
+    lines: list[str | Finding] = [*verdict.machine_count_lines, *verdict.findings]
+    if verdict.exit is None:  # the final status has its own line
+        lines.append(f"  {verdict.message}")
+    return lines
+
+
+def describe_budgets(poll: Poll) -> tuple[str, ...]:
+    """Return a line with the machine counts of each unavailability budget."""
+    return tuple(counts.describe() for counts in count_budgets(poll))
 
 
 def weighted_progress(poll: Poll) -> tuple[int, int]:

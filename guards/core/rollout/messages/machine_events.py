@@ -6,7 +6,7 @@ A machine is "new" if it was created during the run, or was still starting when 
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from guards.core.gate.machines.tracking import tracked_records
@@ -49,7 +49,9 @@ def _machine_state(machine: Machine, poll: Poll) -> MachineState:
         return MachineState.READY
     if is_new_in_run(machine, poll) and not poll.run_state.milestones[machine.uid].was_ready:
         return MachineState.STARTING
-    return MachineState.UNSEEN if is_explained_by_outage(machine, poll.run_state) else MachineState.DOWN
+    if is_explained_by_outage(machine, poll.run_state):
+        return MachineState.UNSEEN
+    return MachineState.DOWN
 
 
 def _build_observation(machine: Machine, state: MachineState, poll: Poll) -> MachineObservation:
@@ -95,11 +97,11 @@ def _changes_of_machine(
         has_changed = current.state is not previous.state
 
     if has_changed:
+        event = MachineChanged(at, name, current.state, current.scope, current.pool)
         # Report the startup times only when the machine first becomes Ready, not when it recovers later.
-        was_starting = previous is None or previous.state is MachineState.STARTING
-        created_at = current.created_at if was_starting else None
-        ready_at = current.ready_at if was_starting else None
-        yield MachineChanged(at, name, current.state, current.scope, current.pool, created=created_at, ready=ready_at)
+        if previous is None or previous.state is MachineState.STARTING:
+            event = replace(event, created=current.created_at, ready=current.ready_at)
+        yield event
 
     # After a change of state, the reason is reported again even if it is the same.
     reported_reason = ""

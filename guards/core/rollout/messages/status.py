@@ -11,6 +11,7 @@ from guards.core.explain.gate_summary import summarize_gate
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.explain.unchecked import disabled_probes
 from guards.core.gate.machines.damage import damaged_uids
+from guards.core.model import Machine
 from guards.core.poll import UPDATE_SETTLE_TIME, Poll
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.rules.outlook import has_permits_or_hooks_left
@@ -30,7 +31,6 @@ from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration
 
 _MAX_REASONS_PER_POOL = 3
-_ALL_POOLS_KEY = ""  # the pool key of a check that applies to every pool
 
 
 def describe_rollout(poll: Poll) -> str:
@@ -40,11 +40,9 @@ def describe_rollout(poll: Poll) -> str:
         parts.append(f"nothing is outdated, waiting for {_describe_awaited_state(poll)}")
 
     parts += [f"{pool} stays paused" for pool in poll.skipped_pools if pool.is_paused]
-    parts += [
-        f"{pool} stays stopped"
-        for pool in poll.skipped_pools
-        if poll.is_stopped(pool) and is_outdated(poll.snapshot, pool)
-    ]
+    for pool in poll.skipped_pools:
+        if poll.is_stopped(pool) and is_outdated(poll.snapshot, pool):
+            parts.append(f"{pool} stays stopped")
     if poll.parameters.enforce:
         parts.append(f"enforced: {summarize_gate(poll)}")
     parts += map(str, upcoming_storage_failures(poll))
@@ -64,22 +62,28 @@ def describe_changes(poll: Poll) -> str:
     outdated_count = 0
     changes = []
     for pool in poll.pools:
-        is_left_to_another_run = poll.parameters.enforce and not poll.parameters.covers(pool.scope)
         outdated = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons]
-        if is_left_to_another_run or pool.paused_object_names or poll.is_stopped(pool) or not outdated:
+        if pool.paused_object_names or poll.is_stopped(pool) or not outdated:
             continue
         outdated_count += len(outdated)
-        reasons = dict.fromkeys(reason for machine in outdated for reason in machine.outdated_reasons)
-        summary = " and ".join(list(reasons)[:_MAX_REASONS_PER_POOL])
+        summary = " and ".join(_distinct_reasons(outdated)[:_MAX_REASONS_PER_POOL])
         changes.append(f"{len(outdated)} of {pool}: {summary}")
     if not changes:
         return ""
     return "; ".join([f"Rolling out a change to {format_count(outdated_count, 'machine')}", *changes]) + "."
 
 
+def _distinct_reasons(outdated: list[Machine]) -> list[str]:
+    reasons: list[str] = []
+    for machine in outdated:
+        reasons += machine.outdated_reasons
+    return list(dict.fromkeys(reasons))
+
+
 def _describe_awaited_state(poll: Poll) -> str:
     """Describe what a run waits for if it has no machine to replace."""
-    if unfinished := "; ".join(describe_unfinished(poll.snapshot, poll.scopes_with_pools)):
+    unfinished = "; ".join(describe_unfinished(poll.snapshot, poll.scopes_with_pools))
+    if unfinished:
         return unfinished
     if is_cluster_unreachable(poll.snapshot):
         return "the workload API to be reachable"
@@ -90,11 +94,7 @@ def _describe_outdated_pools(poll: Poll) -> Iterator[str]:
     """Yield a description such as "MachineDeployment md-0: 2 of 3 to replace (REASONS)" for each outdated pool."""
     for pool in poll.pools:
         outdated = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons]
-        outdated_reasons: set[str] = set()
-        for machine in outdated:
-            outdated_reasons.update(machine.outdated_reasons)
-
-        reasons = sorted(outdated_reasons)
+        reasons = sorted(_distinct_reasons(outdated))
         if not reasons:
             # No machine is known to be outdated. Say why that is uncertain, or why the rollout is not over.
             reasons = [*pool.unknown_state_reasons, *pool.unfinished_reasons]
@@ -124,7 +124,8 @@ def _storage_warning(poll: Poll) -> list[str]:
     for pool in poll.pools:
         if pool.scope is not Scope.WORKERS or pool.has_readiness_requirements:
             continue
-        has_check = _ALL_POOLS_KEY in checked_pool_keys or pool_key(pool.scope, pool.name) in checked_pool_keys
+        # A check with an empty pool key applies to every pool.
+        has_check = "" in checked_pool_keys or pool_key(pool.scope, pool.name) in checked_pool_keys
         if not has_check:
             unchecked_pool_names.append(pool.name)
 
@@ -142,8 +143,10 @@ def no_workers_note(poll: Poll) -> list[str]:
 
 def describe_success(poll: Poll, scope: Scope) -> str:
     """Say how many machines are up to date, and which OnDelete pools still keep outdated ones."""
-    on_delete_notes = describe_on_delete_pools(poll.snapshot) if scope is Scope.WORKERS else ()
-    return "; ".join((describe_up_to_date(poll, scope), *on_delete_notes))
+    parts = [describe_up_to_date(poll, scope)]
+    if scope is Scope.WORKERS:
+        parts += describe_on_delete_pools(poll.snapshot)
+    return "; ".join(parts)
 
 
 def describe_up_to_date(poll: Poll, scope: Scope) -> str:

@@ -50,8 +50,10 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
         return retry_refusal
 
     next_plan = _find_next_plan(poll, step)
-    if next_plan and (blocker := _find_pool_blocker(poll, next_plan)):
-        return blocker
+    if next_plan:
+        blocker = _find_pool_blocker(poll, next_plan)
+        if blocker:
+            return blocker
 
     if any(count_blocked_replicas(poll, pool) for pool in poll.pools):
         return next(control_plane_run_holds(poll), None)
@@ -66,8 +68,9 @@ def dead_end_findings(poll: Poll) -> list[Finding]:
     blocker = find_permanent_blocker(poll)
     if blocker is None:
         return []
-    failed_preconditions = reasons_not_to_start(poll) if look_up_rule(blocker.rule).needs_spec_change else []
-    return failed_preconditions or [blocker]
+    if look_up_rule(blocker.rule).needs_spec_change:
+        return reasons_not_to_start(poll) or [blocker]
+    return [blocker]
 
 
 def _find_pool_blocker(poll: Poll, pool_plan: PoolGatePlan) -> Finding | None:

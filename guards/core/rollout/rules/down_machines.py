@@ -70,9 +70,9 @@ def may_recover(machine: Machine, poll: Poll) -> bool:
     It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.
     """
-    failed_recently = bool(machine.node_name) and ready_condition_age(machine, poll) < poll.parameters.repair_after
     if not poll.parameters.enforce:
         return False
+    failed_recently = bool(machine.node_name) and ready_condition_age(machine, poll) < poll.parameters.repair_after
     return failed_recently or machine.uid in spare_worker_uids(poll)
 
 

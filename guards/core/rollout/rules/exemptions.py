@@ -86,10 +86,11 @@ def describe_on_delete_pools(snapshot: Snapshot, uid: str = "") -> list[str]:
 
     If `uid` is given, only the pool with that UID is considered.
     """
-    pools = [pool for pool in snapshot.pools if pool.manual_delete_count]
-    if uid:
-        pools = [pool for pool in pools if pool.uid == uid]
-    return [f"{pool} is OnDelete and keeps {pool.manual_delete_count} outdated until you delete them" for pool in pools]
+    messages = []
+    for pool in snapshot.pools:
+        if pool.manual_delete_count and (not uid or pool.uid == uid):
+            messages.append(f"{pool} is OnDelete and keeps {pool.manual_delete_count} outdated until you delete them")
+    return messages
 
 
 def _with_pool(snapshot: Snapshot, pool: Pool) -> Snapshot:

@@ -31,7 +31,8 @@ def has_repairs(poll: Poll) -> bool:
         machines = exclude_deleting(poll.snapshot.machines_in_pool(pool_plan.pool))
         if any(machine.outdated_reasons and not is_ready(machine) for machine in machines):
             return True
-    return _has_due_hooks(poll)
+    # If a hook is due, the run must not just wait for the new Machine, whose readiness gate may depend on that hook.
+    return has_due_after_hooks(poll)
 
 
 def has_permits_or_hooks_left(poll: Poll) -> bool:
@@ -41,7 +42,7 @@ def has_permits_or_hooks_left(poll: Poll) -> bool:
     """
     if poll.run_state.workflow.is_stopping and completed_stop_finding(poll):
         return True  # a stopped run must not succeed while a removal is still held
-    return _has_due_hooks(poll) or any(poll.parameters.covers(pool_plan.pool.scope) for pool_plan in plan(poll))
+    return has_due_after_hooks(poll) or any(poll.parameters.covers(pool_plan.pool.scope) for pool_plan in plan(poll))
 
 
 def scopes_with_work(poll: Poll) -> set[Scope]:
@@ -65,9 +66,5 @@ def scope_for_next_run(poll: Poll) -> Scope:
     return Scope.ALL
 
 
-def _has_due_hooks(poll: Poll) -> bool:
-    """Return whether any `afterMachine` hook is due to run.
-
-    The run must not just wait for the new Machine then, because its readiness gate may depend on the hook.
-    """
+def has_due_after_hooks(poll: Poll) -> bool:
     return any(are_after_hooks_due(poll, record) for record in open_replacements(poll))

@@ -26,11 +26,11 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
 from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
 from guards.core.gate.replacements.checks import is_failing_check
-from guards.core.gate.replacements.hooks import are_after_hooks_due
 from guards.core.gate.replacements.records import completion_waits, open_replacements
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope
+from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.verdict import Finding, Wait
@@ -127,9 +127,7 @@ def _is_busy(poll: Poll) -> bool:
         creatable_replicas = pool.replicas - count_blocked_replicas(poll, pool)
         if len(poll.snapshot.machines_in_pool(pool)) < creatable_replicas:
             return True
-    if has_running_hooks(poll):
-        return True
-    if any(are_after_hooks_due(poll, replacement) for replacement in open_replacements(poll)):
+    if has_running_hooks(poll) or has_due_after_hooks(poll):
         return True
     return bool(machines_in_transition(poll))
 
@@ -137,11 +135,15 @@ def _is_busy(poll: Poll) -> bool:
 def _lasting_obstacles(poll: Poll, pool_plans: list[PoolGatePlan]) -> Iterator[Finding]:
     """Yield the obstacles that need an operator: first those of pending removals, then of open replacements."""
     for pool_plan in pool_plans:
-        yield from (wait.finding for wait in pool_plan.waits if _needs_operator(poll, wait))
+        for wait in pool_plan.waits:
+            if _needs_operator(poll, wait):
+                yield wait.finding
         if pool_plan.blocking_finding and not pool_plan.waits and _outlasts_repair_run(pool_plan.blocking_finding):
             yield replace(pool_plan.blocking_finding, subject=pool_plan.pool.reference)
     for replacement in open_replacements(poll):
-        yield from (wait.finding for wait in completion_waits(poll, replacement) if _needs_operator(poll, wait))
+        for wait in completion_waits(poll, replacement):
+            if _needs_operator(poll, wait):
+                yield wait.finding
 
 
 def _needs_operator(poll: Poll, wait: Wait) -> bool:
@@ -153,9 +155,9 @@ def _needs_operator(poll: Poll, wait: Wait) -> bool:
     if wait.rule == "workload":
         return False  # a repair run does not wait for workloads to recover
 
-    available_times = (replacement.available_at for replacement in open_replacements(poll) if replacement.available_at)
     may_be_rebuilding = any(
-        timestamp_age(available_at, poll) < poll.parameters.repair_after for available_at in available_times
+        replacement.available_at and timestamp_age(replacement.available_at, poll) < poll.parameters.repair_after
+        for replacement in open_replacements(poll)
     )
     if is_failing_check(wait):
         return bool(down_machines_with_data(poll)) and not may_be_rebuilding
@@ -189,7 +191,11 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
     same run again is dropped, because that run would stop at the same obstacle.
     """
     repeat_command = commands.submit_named_machines(poll)
-    suggestions = [remedy for remedy in suggest_remedies(poll) if not _consists_of(remedy, repeat_command)]
+    suggestions = []
+    for remedy in suggest_remedies(poll):
+        only_repeats = remedy.commands == (repeat_command,) and not remedy.first
+        if not only_repeats:
+            suggestions.append(remedy)
     suggestions += _remedies_of_cause(cause)
     if not _outlasts_repair_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
@@ -202,11 +208,6 @@ def _outlasts_repair_run(hold: Finding) -> bool:
     """Return whether the hold ends every run, or needs an operator, for whom only an ordinary run waits."""
     rule = look_up_rule(hold.rule)
     return rule.ends_run or rule.ends_repair_run
-
-
-def _consists_of(remedy: Remedy, command: str) -> bool:
-    has_earlier_steps = bool(remedy.first)
-    return remedy.commands == (command,) and not has_earlier_steps
 
 
 def _remedies_of_cause(cause: Finding) -> list[Remedy]:

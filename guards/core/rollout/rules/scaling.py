@@ -10,6 +10,7 @@ stored 3 filled replicas, and the only edit since then asks for 5. With 3 machin
 shortfall. With only 2, it does not.
 """
 
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
 from guards.core.observations import PinnedPool
@@ -37,8 +38,10 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """
     for scope in poll.scopes:
         short_pools = [pool for pool in poll.snapshot.pools_in_scope(scope) if _count_shortfall(poll, pool)]
-        unexplained_pools = [pool for pool in short_pools if _is_scale_up_ruled_out(poll, pool, lease_state)]
-        unexplained_shortfall = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
+        unexplained_shortfall = 0
+        for pool in short_pools:
+            if _is_scale_up_ruled_out(poll, pool, lease_state):
+                unexplained_shortfall += _count_shortfall(poll, pool)
         has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
         if short_pools and (has_timed_out or unexplained_shortfall > max_unavailable_in(poll, scope)):
             return False
@@ -79,7 +82,7 @@ def _is_scale_up_ruled_out(poll: Poll, pool: Pool, lease_state: LeaseState) -> b
     """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
     machines = poll.snapshot.machines_in_pool(pool)
     previous = _pool_in_last_run(pool, lease_state)
-    non_deleting = [machine for machine in machines if machine.deleting_since is None]
+    non_deleting = exclude_deleting(machines)
     if len(non_deleting) < min(len(machines), pool.replicas):
         return True  # a machine that the pool needs is being deleted
     if not all(is_available(machine) or is_recently_created(machine, poll) for machine in non_deleting):
@@ -110,7 +113,9 @@ def _is_scale_up_pending(poll: Poll, pool: Pool) -> bool:
 
 
 def _pool_in_last_run(pool: Pool, lease_state: LeaseState) -> PinnedPool | None:
-    return lease_state.run_state.pinned_pools.get(pool.uid) if lease_state.run_state else None
+    if lease_state.run_state is None:
+        return None
+    return lease_state.run_state.pinned_pools.get(pool.uid)
 
 
 def _count_shortfall(poll: Poll, pool: Pool) -> int:

@@ -21,9 +21,8 @@ from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_check_wait
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
-from guards.core.rollout.rules.waiting import replacements_to_await, sole_pending_waits
+from guards.core.rollout.rules.waiting import has_work_or_open_replacements, sole_pending_waits
 from guards.core.rollout.tracking.attention import held_duration, restarted_waits
-from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.verdict import Wait
 from guards.parameters import Scope
@@ -73,7 +72,7 @@ def _may_suspend(poll: Poll, step_scope: Scope) -> bool:
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
 
-    if not _has_work_left(poll, step_scope):
+    if not (has_work_or_open_replacements(poll, step_scope) or is_blocked_by_heartbeats(poll)):
         return False  # this step is about to end, so it leaves the suspension to the next step
     if any(machines_with_due_hooks(poll, step_scope)) or has_running_hooks(poll):
         return False
@@ -82,12 +81,6 @@ def _may_suspend(poll: Poll, step_scope: Scope) -> bool:
 
     # While an operator has suspended the whole Workflow, Argo would not start the step in which the run waits.
     return not poll.run_state.workflow.is_suspended
-
-
-def _has_work_left(poll: Poll, step_scope: Scope) -> bool:
-    if describe_work_left(poll, poll.scopes_up_to(step_scope)):
-        return True
-    return bool(replacements_to_await(poll, step_scope)) or is_blocked_by_heartbeats(poll)
 
 
 def _find_long_timed_wait(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
@@ -150,6 +143,7 @@ def _is_urgent_hook_wait(wait: Wait) -> bool:
 
 
 def _is_any_machine_down_or_missing(poll: Poll) -> bool:
-    unavailable = [machine for machine in poll.snapshot.machines if not is_available(machine)]
-    is_any_down = any(machine.uid not in spare_worker_uids(poll) for machine in unavailable)
-    return is_any_down or any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools)
+    for machine in poll.snapshot.machines:
+        if not is_available(machine) and machine.uid not in spare_worker_uids(poll):
+            return True
+    return any(count_blocked_replicas(poll, pool) for pool in poll.snapshot.pools)

@@ -27,10 +27,8 @@ STABLE_CLOCK_PERIOD = timedelta(seconds=60)
 
 This period must also include at least `STABLE_CLOCK_POLLS` polls.
 """
-MAX_JUMPING_TIME = timedelta(minutes=10)
-"""How long the clock may keep jumping before the run fails."""
-MAX_STORED_BOOTS = 8
-"""The number of hosts whose boot time is remembered."""
+MAX_JUMPING_TIME = timedelta(minutes=10)  # then the run fails
+MAX_STORED_BOOTS = 8  # the hosts whose boot time is remembered
 
 
 def note_clock(poll: Poll) -> RunState:
@@ -84,8 +82,10 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
     run_state = poll.run_state
     snapshot = poll.snapshot
 
-    # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
-    earlier_set_back = run_state.clock_record.set_back_duration if run_state.clock_unstable_since else timedelta(0)
+    earlier_set_back = timedelta(0)
+    if run_state.clock_unstable_since:
+        # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
+        earlier_set_back = run_state.clock_record.set_back_duration
     set_back = max(earlier_set_back - jump, timedelta(0))
     boots = _with_this_boot(poll, earlier_boots={})  # the jump has invalidated the earlier times
     clock = ClockRecord(boot_times_by_id=boots, jumped_at=snapshot.server_time, set_back_duration=set_back)
@@ -147,8 +147,7 @@ def is_clock_catching_up(poll: Poll, within: timedelta) -> bool:
 
     time_before_jump = clock.jumped_at + clock.set_back_duration
     earliest = max(clock.jumped_at, poll.snapshot.server_time - within)
-    status_times = (_status_time(machine) for machine in poll.snapshot.machines)
-    return any(earliest < time <= time_before_jump for time in status_times)
+    return any(earliest < _status_time(machine) <= time_before_jump for machine in poll.snapshot.machines)
 
 
 def is_clock_unstable_too_long(poll: Poll) -> bool:

@@ -75,7 +75,9 @@ def truncate_pool_list(parts: list[str]) -> list[str]:
 def _finished_scopes(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_cluster_unreachable(poll.snapshot):
-        yield from (scope for scope in poll.scopes if not describe_work_left(poll, (scope,)))
+        for scope in poll.scopes:
+            if not describe_work_left(poll, (scope,)):
+                yield scope
 
 
 ROLLOUT_COMPLETE = SustainedCondition("done", _finished_scopes, min_polls=3, min_duration=timedelta(seconds=30))
@@ -107,8 +109,7 @@ def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequ
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_in_scope(scope)]
 
     ordered_pools = order or snapshot.pools
-    pools_in_scope = [pool for pool in ordered_pools if pool.scope in scopes]
-    unfinished_pools = [pool for pool in pools_in_scope if _why_unfinished(snapshot, pool)]
+    unfinished_pools = [pool for pool in ordered_pools if pool.scope in scopes and _why_unfinished(snapshot, pool)]
     for pool in _sort_stuck_first(snapshot, unfinished_pools):
         details = list(_why_unfinished(snapshot, pool))
         if blocked_reason := pool_blocked_reason(snapshot, pool):
@@ -132,7 +133,8 @@ def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
     reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
 
-    if within_min_ready := [machine.name for machine in unsettled if is_available(machine)]:
+    within_min_ready = [machine.name for machine in unsettled if is_available(machine)]
+    if within_min_ready:
         min_ready = format_duration(pool.min_ready_duration)
         details = f"{join_truncated(within_min_ready)}; minReadySeconds {min_ready}"
         reasons.append(f"{len(within_min_ready)} Ready and not Available yet ({details})")
@@ -233,8 +235,14 @@ def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime |
 
 def _describe_unavailable(machines: list[Machine]) -> list[str]:
     """Describe those of the machines that are deleting, and then those that are not Ready."""
-    deleting = [machine for machine in machines if machine.deleting_since is not None]
-    down = [machine for machine in machines if machine.deleting_since is None and not is_available(machine)]
+    deleting = []
+    down = []
+    for machine in machines:
+        if machine.deleting_since is not None:
+            deleting.append(machine)
+        elif not is_available(machine):
+            down.append(machine)
+
     descriptions = []
     if deleting:
         descriptions.append(_count_and_list("deleting", _with_reasons(deleting)))
@@ -273,6 +281,7 @@ def describe_machine_wait(machine: Machine) -> str:
     if machine.ready_status is Ready.TRUE and machine.unmet_condition_messages:
         return machine.unmet_condition_messages[0]
 
+    # Otherwise report the first stage of its start that is incomplete.
     cause = f": {machine.not_ready_message}" if machine.not_ready_message else ""
     if machine.awaits_bootstrap_data:
         return f"waiting for bootstrap data{cause}"
@@ -290,7 +299,7 @@ def summarize_unavailable(machines: Iterable[Machine]) -> str:
     Empty if all are available.
     """
     unavailable = [machine for machine in machines if not is_available(machine)]
-    down = [machine for machine in unavailable if machine.deleting_since is None]
+    down = exclude_deleting(unavailable)
     named = down or unavailable
     if not named:
         return ""

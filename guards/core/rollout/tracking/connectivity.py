@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.observations import extend_streak
 from guards.core.poll import (
@@ -93,7 +94,7 @@ def is_cluster_unreachable(snapshot: Snapshot) -> bool:
 def _is_unreachable(snapshot: Snapshot) -> bool:
     if snapshot.cluster.remote_connection_status is Ready.FALSE:
         return True
-    with_node = [machine for machine in snapshot.machines if machine.node_name and machine.deleting_since is None]
+    with_node = [machine for machine in exclude_deleting(snapshot.machines) if machine.node_name]
     all_disconnected = bool(with_node) and all(machine.is_connection_down for machine in with_node)
     return all_disconnected or any(machine.has_only_legacy_conditions for machine in snapshot.machines)
 
@@ -189,12 +190,14 @@ def note_last_known_state(poll: Poll) -> RunState:
     """Record each machine's last known readiness and availability. Call this after `note_outage`."""
     run_state = poll.run_state
     not_available = find_unavailable_machines(poll.snapshot)
-    scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_in_scope(scope)]
-    watched_machines = [machine for machine in not_available if machine.scope in scopes]
-
     readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
     readiness.update(_last_known_readiness(not_available, poll))
-    down_uids = {machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)}
+
+    watched_scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_in_scope(scope)]
+    down_uids = set()
+    for machine in not_available:
+        if machine.scope in watched_scopes and not _is_or_was_available(machine, poll):
+            down_uids.add(machine.uid)
 
     if run_state.outage_since is None:
         run_state = replace(run_state, last_reachable_at=poll.snapshot.server_time)

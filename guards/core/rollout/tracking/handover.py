@@ -63,15 +63,14 @@ def _members_seen_ready(poll: Poll) -> frozenset[str]:
 
 
 def _ongoing_handover(poll: Poll) -> Handover | None:
-    """Return the recorded handover, unless it is over."""
+    """Return the recorded handover while its deleted machine exists, or an outage hides whether it has ended."""
     handover = poll.run_state.handover
+    if handover is None or poll.run_state.outage_since is not None:
+        return handover
     members = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    return handover if handover and _is_ongoing(handover, poll.run_state, members) else None
-
-
-def _is_ongoing(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether the deleted machine still exists, or an outage hides whether the handover has ended."""
-    return run_state.outage_since is not None or any(machine.uid == handover.deleting_uid for machine in machines)
+    if any(member.uid == handover.deleting_uid for member in members):
+        return handover
+    return None
 
 
 def _detect_handover(poll: Poll) -> Handover | None:
@@ -104,8 +103,10 @@ def _infer_handover(poll: Poll) -> Handover | None:
     """
     machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     known_handover = poll.run_state.handover
-    new_machines = [machine for machine in exclude_deleting(machines) if _is_new(machine, poll)]
-    starting_machines = [machine for machine in new_machines if _is_starting_member(machine, poll.run_state)]
+    starting_machines = []
+    for machine in exclude_deleting(machines):
+        if _is_new(machine, poll) and _is_starting_member(machine, poll.run_state):
+            starting_machines.append(machine)
     if len(starting_machines) != 1:
         return None
     starting = starting_machines[0]
@@ -135,7 +136,7 @@ def _find_deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
     """
     machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     deleting = [machine for machine in machines if machine.deleting_since is not None]
-    down = [machine for machine in machines if machine.deleting_since is None and counts_as_down(machine, poll)]
+    down = [machine for machine in exclude_deleting(machines) if counts_as_down(machine, poll)]
     if len(deleting) == 1 and len(down) == 1:
         return deleting[0], down[0]
     return None

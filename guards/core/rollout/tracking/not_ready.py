@@ -16,9 +16,11 @@ def note_initially_down(poll: Poll) -> RunState:
     if poll.run_state.last_reachable_at is not None or is_cluster_unreachable(poll.snapshot):
         return poll.run_state
 
-    not_ready = [machine for machine in exclude_deleting(poll.snapshot.machines) if not is_ready(machine)]
-    down = frozenset(machine.uid for machine in not_ready if not may_be_starting(machine, poll))
-    return replace(poll.run_state, initially_down_uids=down)
+    down_uids = set()
+    for machine in exclude_deleting(poll.snapshot.machines):
+        if not is_ready(machine) and not may_be_starting(machine, poll):
+            down_uids.add(machine.uid)
+    return replace(poll.run_state, initially_down_uids=frozenset(down_uids))
 
 
 def note_down_since(poll: Poll) -> RunState:

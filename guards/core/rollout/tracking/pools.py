@@ -107,9 +107,9 @@ def _count_unfilled_replicas(poll: Poll, pool: Pool) -> int:
     machines = poll.snapshot.machines_in_pool(pool)
     established_count = sum(_was_ready(machine, poll) or not is_recently_created(machine, poll) for machine in machines)
 
-    # A worker pool can scale up from zero, but a control plane cannot.
-    can_scale_up = pool.scope is Scope.WORKERS or established_count > 0
-    return max(0, pool.replicas - established_count) if can_scale_up else 0
+    if pool.scope is not Scope.WORKERS and not established_count:
+        return 0  # a worker pool can scale up from zero, but a control plane cannot
+    return max(0, pool.replicas - established_count)
 
 
 def _updated_pin(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> PinnedPool:

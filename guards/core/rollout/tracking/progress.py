@@ -151,10 +151,13 @@ def _is_replacement_loop(milestone: Milestone, lost_machines: int) -> bool:
 
 def _count_backlog(poll: Poll, pool: Pool) -> int:
     """Count the outdated machines that are not being deleted, plus the replicas without a Ready, up-to-date machine."""
-    living = _living_machines(poll, pool)
-    outdated_count = sum(bool(machine.outdated_reasons) for machine in living)
-    up_to_date = [machine for machine in living if not (machine.outdated_reasons or machine.in_place_update_message)]
-    ready_count = sum(machine.ready_status is Ready.TRUE for machine in up_to_date)
+    outdated_count = 0
+    ready_count = 0
+    for machine in _living_machines(poll, pool):
+        if machine.outdated_reasons:
+            outdated_count += 1
+        elif machine.ready_status is Ready.TRUE and not machine.in_place_update_message:
+            ready_count += 1
     return outdated_count + max(0, pool.replicas - ready_count)
 
 
@@ -190,7 +193,7 @@ def _count_starting(poll: Poll, pool: Pool) -> int:
 
 
 def _living_machines(poll: Poll, pool: Pool) -> list[Machine]:
-    return [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.deleting_since is None]
+    return exclude_deleting(poll.snapshot.machines_in_pool(pool))
 
 
 def last_progress_if_stalled(poll: Poll, scope: Scope) -> Progress | None:
@@ -275,12 +278,10 @@ def scopes_to_await(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     unavailability budget, or if a worker is still being replaced. The result may include a scope that this run does not
     roll out.
     """
-    shares_budget = poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER
-    replacements = open_replacements(poll)
-    is_replacing_worker = any(
-        replacement.scope is Scope.WORKERS and replacement.removal_started_at for replacement in replacements
-    )
-    if shares_budget or is_replacing_worker:
+    for replacement in open_replacements(poll):
+        if replacement.scope is Scope.WORKERS and replacement.removal_started_at:
+            return SCOPES
+    if poll.parameters.enforce and poll.parameters.budget_scope is BudgetScope.CLUSTER:
         return SCOPES
     return SCOPES[: SCOPES.index(scope) + 1]  # `SCOPES` is in rollout order
 

@@ -10,6 +10,7 @@ from datetime import timedelta
 from itertools import pairwise
 
 from guards.core.gate.conditions.replacement_times import median_seconds
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import ReplacementDurations
 from guards.core.model import Machine, Pool, Ready
 from guards.core.poll import Poll, is_ready, may_be_starting
@@ -33,9 +34,15 @@ def note_replacements(poll: Poll) -> RunState:
 
 def _note_initial_state(poll: Poll) -> RunState:
     replicas_by_pool = {pool.uid: pool.replicas for pool in poll.pools}
-    not_ready = [machine for machine in poll.machines if machine.ready_status is not Ready.TRUE]
-    starting_uids = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
-    return replace(poll.run_state, initial_replicas_by_pool=replicas_by_pool, initially_starting_uids=starting_uids)
+    starting_uids = set()
+    for machine in poll.machines:
+        if machine.node_name and machine.is_status_stale:
+            continue  # it may have become Ready long ago
+        if machine.ready_status is not Ready.TRUE and may_be_starting(machine, poll):
+            starting_uids.add(machine.uid)
+    return replace(
+        poll.run_state, initial_replicas_by_pool=replicas_by_pool, initially_starting_uids=frozenset(starting_uids)
+    )
 
 
 def is_new_in_run(machine: Machine, poll: Poll) -> bool:
@@ -46,14 +53,9 @@ def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     return machine.created_at >= began_at or machine.uid in poll.run_state.initially_starting_uids
 
 
-def _is_starting(machine: Machine, poll: Poll) -> bool:
-    """A machine that has a Node but a stale status is not starting, because it may have become Ready long ago."""
-    return may_be_starting(machine, poll) and not (machine.node_name and machine.is_status_stale)
-
-
 def _count_replaced(pool: Pool, poll: Poll) -> int:
     """Count the pool's new Ready machines that take the place of an old one. Those of a scale-up do not."""
-    living = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.deleting_since is None]
+    living = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     new_machines = [machine for machine in living if is_new_in_run(machine, poll)]
     old_count = len(living) - len(new_machines)
     vacated_count = poll.run_state.initial_replicas_by_pool.get(pool.uid, 0) - old_count

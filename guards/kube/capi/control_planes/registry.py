@@ -32,7 +32,6 @@ def adapters_for_kind(kind: str) -> tuple[Adapter, ...]:
 
 
 def adapter_for_version(kind: str, version: str) -> Adapter | None:
-    """Return the adapter for objects of this kind and API version."""
     return next((adapter for adapter in adapters_for_kind(kind) if adapter.version == version), None)
 
 
@@ -63,7 +62,6 @@ def pool_kind(kind: str, provider: str) -> Kind:
 
 
 def unsupported_kind_message(kind: str) -> str:
-    """Return the message for a control-plane kind without an adapter."""
     return f"{kind} is not a supported control plane (supported: {', '.join(KINDS)})"
 
 

@@ -80,8 +80,10 @@ TALOS_COMMUNITY = TalosCommunityAdapter(
 
 def _why_ungated(control_plane: ControlPlane) -> str:
     """Return why the gate cannot protect etcd, or "" if every remaining Machine has the pre-terminate hook."""
-    remaining = [machine for machine in control_plane.machines if not machine.deleting]
-    unhooked = [machine.name for machine in remaining if CLEANUP_HOOK not in machine.annotation_keys]
+    unhooked = []
+    for machine in control_plane.machines:
+        if not machine.deleting and CLEANUP_HOOK not in machine.annotation_keys:
+            unhooked.append(machine.name)
     if not unhooked:
         return ""
     return (
