@@ -69,17 +69,21 @@ def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return tmp_path_factory.mktemp(f"{name}-{_folders[name]}", numbered=False)
 
 
-def is_watched(item: pytest.Item) -> bool:
-    folders = item.path.relative_to(item.config.rootpath).parent.parts
-    return not WATCHED.isdisjoint(folders) and item.path.name != "test_canary.py"
+@cache
+def is_watched(file: Path, root: Path) -> bool:
+    folders = file.relative_to(root).parts[:-1]
+    return not WATCHED.isdisjoint(folders) and file.name != "test_canary.py"
 
 
-@pytest.fixture(autouse=True)
-def _no_secret_gets_out(request: pytest.FixtureRequest) -> Iterator[None]:
-    if not is_watched(request.node):
-        yield
-        return
-    ears = Ears(request.getfixturevalue("monkeypatch"))
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    """Request the check for leaks where it is needed. An autouse fixture would slow down every test by a quarter."""
+    if isinstance(collector, pytest.Module) and is_watched(collector.path, collector.config.rootpath):
+        collector.add_marker(pytest.mark.usefixtures("no_secret_gets_out"))
+
+
+@pytest.fixture
+def no_secret_gets_out(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    ears = Ears(monkeypatch)
     try:
         yield
     finally:
@@ -92,7 +96,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
     """Fail a test at teardown if its captured stdout or stderr contains a planted secret."""
     report = yield
     printed = "".join(text for _, text in report.sections)
-    if report.when == "teardown" and is_watched(item) and leaks(printed):
+    if report.when == "teardown" and is_watched(item.path, item.config.rootpath) and leaks(printed):
         report.outcome = "failed"
         report.longrepr = f"{item.nodeid}: a planted secret was printed"
     return report

@@ -66,6 +66,7 @@ def test_watch_only_step_does_not_import_remediation_code() -> None:
     assert loaded & {"guards.steps", "guards.runner.remediator", "grpclib", "cryptography"} == {"guards.steps"}
 
 
+@pytest.mark.thorough
 def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_installed_early() -> None:
     probe = "import sys, guards.__main__; print(*sys.modules)"
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}

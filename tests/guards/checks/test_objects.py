@@ -77,6 +77,7 @@ OTHER_LIST = {"apiVersion": "example.org/v1", "kind": "BackupList", "metadata": 
     ],
     ids=["forbidden", "no CRD", "invalid selector", "half a list", "resource of another kind", "no items"],
 )
+@pytest.mark.thorough
 def test_check_that_allows_an_empty_list_does_not_pass_when_listing_the_objects_fails(
     source: Source, script: list
 ) -> None:
@@ -93,6 +94,7 @@ def test_health_check_that_allows_an_empty_result_still_fails_if_the_api_version
     assert source.evaluator(volumes(allow_empty=True))().state is CheckState.FAILING
 
 
+@pytest.mark.thorough
 def test_check_on_a_named_object_fails_if_it_is_missing_even_with_allow_empty(source: Source) -> None:
     source.script = [reply(404, {"details": {"name": "a"}})]
     assert source.evaluator(volumes(namespace="storage", name="a", allow_empty=True))().state is CheckState.FAILING

@@ -68,6 +68,7 @@ M3_LIMITED = '{"Series":1,"Datapoints":1,"TotalSeries":3,"Limited":true}'
         ({}, {"m3-returned-data-limited": M3_LIMITED}, "m3-returned-data-limited"),
     ],
 )
+@pytest.mark.thorough
 def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
     source: Source, fields: dict, headers: dict, marker: str
 ) -> None:
@@ -99,6 +100,7 @@ def check(source: Source) -> PrometheusCheck:
     return PrometheusCheck(f"{source.url}/prefix/", 'up{job=~"a|b&c"} + 0 == bool 1', "prom")
 
 
+@pytest.mark.thorough
 def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1", "0"))]
     outcome = source.evaluator(check)()
@@ -109,6 +111,7 @@ def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, ch
     assert source.seen[0].headers["authorization"] == f"Bearer {TOKEN}"
 
 
+@pytest.mark.thorough
 def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(302, TOKEN.encode(), Location=f"{source.url}/other"), reply(200, vector("1"))]
     outcome = source.evaluator(check)()
@@ -117,6 +120,7 @@ def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, c
     assert TOKEN not in outcome.message
 
 
+@pytest.mark.thorough
 def test_check_result_omits_the_bearer_token_if_the_server_repeats_it_in_an_error(
     source: Source, check: PrometheusCheck
 ) -> None:
@@ -134,6 +138,7 @@ def test_check_result_is_unknown_if_prometheus_closes_the_connection(source: Sou
     assert source.evaluator(check)().state is CheckState.UNKNOWN
 
 
+@pytest.mark.thorough
 def test_prometheus_check_fails_if_the_query_response_is_too_large(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
     outcome = source.evaluator(check)()
@@ -173,6 +178,7 @@ def test_prometheus_query_uses_basic_authentication_if_the_secret_has_no_bearer_
     assert [request.headers["authorization"] for request in source.seen] == [f"Bearer {TOKEN}", f"Basic {ENCODED}"]
 
 
+@pytest.mark.thorough
 def test_an_error_that_repeats_the_password_is_redacted(source: Source, check: PrometheusCheck) -> None:
     source.secrets |= LOGIN | {("prom", "token"): b""}
     source.script = [reply(401, {"status": "error", "error": f"{ENCODED} has open sesame"})]

@@ -80,6 +80,7 @@ def test_findings_survive_storage(stored) -> None:
     assert asdict(stored(FAILED)) == asdict(FAILED)
 
 
+@pytest.mark.thorough
 def test_a_flood_of_findings_fits_the_lease_and_keeps_the_least_destructive_remedies() -> None:
     flood = [Finding("G2", "x" * 900, remedies=(Remedy(f"delete w-{n}", "y" * 200),)) for n in range(200)]
     stored = lease(Result.failed(Exit.REFUSED, *CAUSES, *flood))

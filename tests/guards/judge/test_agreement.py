@@ -245,6 +245,7 @@ def test_the_commits_expose_a_command_that_drops_a_rule(
 @pytest.mark.parametrize(
     "commit", [each for each in COMMITS if each.rule and each.level == "error"], ids=lambda each: each.rule
 )
+@pytest.mark.thorough
 def test_the_waivers_that_a_run_names_lift_its_refusal(commit: Commit, talosctl: Path) -> None:
     commit = varied(commit, Random(0))
     waivers = [text.rpartition("to waive it, add ")[2].split()[0] for text in run_rejects(commit, talosctl)]

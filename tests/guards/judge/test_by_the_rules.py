@@ -166,6 +166,7 @@ def test_verify(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", POOLS)
+@pytest.mark.thorough
 def test_export(tmp_path: Path, name: str) -> None:
     commit, cause = POOLS[name]
     site = yaml.load((ROOT / "tests/support/defaults/rollout.yaml").read_text(), yaml.CSafeLoader) | {"enforce": False}

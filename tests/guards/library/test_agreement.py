@@ -62,6 +62,7 @@ def live(world, values) -> guards.Cluster:
 @EVERY_SCENARIO
 @pytest.mark.parametrize("enforce", [False, True], ids=["watch", "enforce"])
 @pytest.mark.parametrize("minutes", [0.1, *(pytest.param(n, marks=pytest.mark.thorough) for n in (3, 8, 14, 30, 300))])
+@pytest.mark.thorough
 def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enforce: bool, minutes: float) -> None:
     scene = Scene(name, enforce=enforce)
     scene.world.advance(60 * minutes)

@@ -84,6 +84,7 @@ def rules(result: guards.Result) -> set[str]:
     return {each.rule for each in result.findings}
 
 
+@pytest.mark.thorough
 def test_rolled_out_cluster_passes_every_guard(recording: Recording) -> None:
     results = [guard(recording.cluster()) for guard in GUARDS]
     assert [(bool(each), each.exit_code, each.findings) for each in results] == [(True, 0, ())] * 3
@@ -104,6 +105,7 @@ def test_machines_are_returned_as_data(recording: Recording) -> None:
 
 
 @pytest.mark.parametrize(("lab", "moment"), [("talos", "control-plane-deleting"), ("kubeadm", "workers-deleting")])
+@pytest.mark.thorough
 def test_rollout_in_progress_is_within_its_budget_but_not_settled(lab: str, moment: str, version: str) -> None:
     cluster = Recording(lab, version, moment).cluster()
     assert [each.outdated for each in cluster.machines() if each.deleting] == [True]
@@ -112,6 +114,7 @@ def test_rollout_in_progress_is_within_its_budget_but_not_settled(lab: str, mome
     assert guards.wait_until_settled(cluster).exit_code == 4
 
 
+@pytest.mark.thorough
 def test_two_workers_down_exceed_the_budget_of_the_workers(recording: Recording) -> None:
     recording.down(recording.workers[:2])
     cluster = recording.cluster()
@@ -134,6 +137,7 @@ def test_no_scope_or_budget_excuses_a_lost_quorum(scope: str, recording: Recordi
     assert rules(guards.within_budget(recording.cluster(), scope=scope, max_unavailable=2)) == {"G2"}
 
 
+@pytest.mark.thorough
 def test_missing_machines_count_against_the_budget(recording: Recording) -> None:
     recording.drop(recording.workers[:1])
     assert guards.within_budget(recording.cluster())
@@ -150,6 +154,7 @@ def test_machine_that_has_just_become_available_is_not_settled(version: str) -> 
     assert guards.wait_until_settled(recording.cluster()).exit_code == 4
 
 
+@pytest.mark.thorough
 def test_paused_cluster_with_a_pending_change_is_refused_and_not_settled(version: str) -> None:
     recording = Recording("talos", version)
     recording.all(".*ControlPlane")[0]["spec"]["version"] = "v1.35.2"

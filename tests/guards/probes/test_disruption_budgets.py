@@ -116,6 +116,7 @@ def evaluated(workload: Source, *machines: Machine, **fields: Any) -> list[Preco
     ]
 
 
+@pytest.mark.thorough
 def test_precondition_reports_every_machine_whose_drain_a_pdb_would_block_even_if_it_is_not_ready(
     workload: Source,
 ) -> None:
@@ -126,6 +127,7 @@ def test_precondition_reports_every_machine_whose_drain_a_pdb_would_block_even_i
     assert len(workload.seen) == 2
 
 
+@pytest.mark.thorough
 def test_disruption_budgets_are_checked_only_for_machines_that_are_still_to_be_replaced(workload: Source) -> None:
     assert evaluated(workload, machine("w-1"), deleting("w-2"), old("w-4")) == []
 
@@ -138,6 +140,7 @@ def test_disruption_budgets_are_checked_only_for_machines_that_are_still_to_be_r
         ({"metadata": {"name": "w-1", "annotations": {"machine.cluster.x-k8s.io/exclude-node-draining": ""}}}, []),
     ],
 )
+@pytest.mark.thorough
 def test_blocking_disruption_budget_is_ignored_if_machine_has_drain_timeout_or_skips_drain(
     workload: Source, fields: Object, expected: list
 ) -> None:
@@ -145,6 +148,7 @@ def test_blocking_disruption_budget_is_ignored_if_machine_has_drain_timeout_or_s
 
 
 @pytest.mark.parametrize("code", [401, 403, 500])
+@pytest.mark.thorough
 def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(workload: Source, code: int) -> None:
     workload.script = [failure(code, f"rejected {TOKEN}")]
     (found,) = evaluated(workload, old("w-1"))
@@ -163,6 +167,7 @@ def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     assert "no result within 0s" in found.message
 
 
+@pytest.mark.thorough
 def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or_not_read_only(
     workload: Source,
 ) -> None:

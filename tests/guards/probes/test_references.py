@@ -60,6 +60,7 @@ def lab(request) -> Metal3:
     return Metal3(request.param)
 
 
+@pytest.mark.thorough
 def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_exist(lab):
     assert lab.results() == []
     assert lab.reads == {METAL3: 1, BOOTSTRAP: 1}
@@ -88,6 +89,7 @@ def test_all_missing_templates_are_reported_at_once(lab):
 
 
 @pytest.mark.parametrize(("template", "pool"), [("m", CP), ("big", WORKERS)])
+@pytest.mark.thorough
 def test_metal3_data_template_must_exist(lab, template, pool):
     lab.spec(METAL3, template)["dataTemplate"] = {"name": "network"}
     assert lab.results() == [("missing-template", Status.FAILED, pool, "network")]
@@ -95,6 +97,7 @@ def test_metal3_data_template_must_exist(lab, template, pool):
     assert lab.results() == []
 
 
+@pytest.mark.thorough
 def test_no_permit_is_granted_if_the_kind_in_an_infrastructure_ref_is_misspelt(lab):
     lab.machine["infrastructureRef"]["kind"] = "Metal3MashineTemplate"
     lab.unserved.add("Metal3MashineTemplate")
@@ -193,6 +196,7 @@ def test_missing_secret_key_fails_the_precondition_without_revealing_secret_valu
     assert [each for each in ("hunter2", "aHVudGVyMi1k") if each in reported] == []
 
 
+@pytest.mark.thorough
 def test_missing_key_is_reported_if_a_template_refers_to_two_keys_of_the_same_secret(lab):
     lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in ("first", "second"))))
     lab.secrets[lab.home, "vault"] = {"first": ""}

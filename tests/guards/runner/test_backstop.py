@@ -97,6 +97,7 @@ def workflow(name: str) -> dict[str, Any]:
     return {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata}
 
 
+@pytest.mark.thorough
 def test_created_workflow_has_the_controller_instance_id_label(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("homelab-control-plane"))
     accept(api, "capi-homelab-control-plane-2b1c5f0e-g7")
@@ -208,6 +209,7 @@ def test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_pla
     assert says(ending.sentence, "no TalosControlPlane", "namespace default")
 
 
+@pytest.mark.thorough
 def test_unreadable_namespace_or_control_plane_does_not_block_other_runs(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("broken", generation="seven"), control_plane("new", generation=0), control_plane("cp"))
     api.replies["GET", f"{GROUP}/v1alpha3/namespaces/closed/taloscontrolplanes"] = status(403, "no", reason="Forbidden")
@@ -276,6 +278,7 @@ def test_resync_takes_the_cluster_name_from_the_owner_reference_of_a_kubeadm_con
     assert [run["metadata"]["labels"]["capi-rollout/cluster"] for run in api.posts()] == ["edge"]
 
 
+@pytest.mark.thorough
 def test_cluster_without_a_trigger_gets_no_run_but_its_namesake_elsewhere_does(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     accept(api, "capi-cp-2b1c5f0e-g7")
@@ -283,6 +286,7 @@ def test_cluster_without_a_trigger_gets_no_run_but_its_namesake_elsewhere_does(a
     assert (poll(skip_clusters="lab/homelab").exit, len(api.posts())) == (Exit.DONE, 1)
 
 
+@pytest.mark.thorough
 def test_lost_event_of_an_unlisted_cluster_still_starts_its_run(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     accept(api, "capi-cp-2b1c5f0e-g7")

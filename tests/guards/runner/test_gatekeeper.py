@@ -242,6 +242,7 @@ def test_forbidden_error_on_writing_a_permit_ends_the_step():
         step.after_poll()
 
 
+@pytest.mark.thorough
 def test_retry_delay_doubles_up_to_a_minute_and_resets_after_success():
     step = Step(cp=OLD)
     policy, step.policy = step.policy, None

@@ -119,6 +119,7 @@ def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
 
 
 @pytest.mark.parametrize(("away", "code"), [(0, Exit.CONTRACT), (60, Exit.UNREACHABLE)])
+@pytest.mark.thorough
 def test_malformed_object_makes_the_step_exit_78_but_an_api_server_outage_takes_precedence(
     away: int, code: Exit
 ) -> None:
@@ -157,6 +158,7 @@ class Restored(Simulation):
             )
 
 
+@pytest.mark.thorough
 def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_restore() -> None:
     simulation = Restored()
     simulation.change_pool_spec("homelab-workers", version="v1.35.1")

@@ -67,6 +67,7 @@ def test_stuck_machine_in_a_cluster_missing_from_the_config_is_notified_but_not_
     assert [message.event for message in sent] == [NotificationEvent.STARTED, NotificationEvent.WAITING]
 
 
+@pytest.mark.thorough
 def test_enforce_mode_run_without_lease_permission_fails_and_grants_no_permit() -> None:
     cluster = Cluster("w")
     assert (cluster.run().exit, cluster.grants) == (Exit.FORBIDDEN, [])

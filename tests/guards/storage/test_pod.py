@@ -107,6 +107,7 @@ def test_missing_kubeconfig_fails_before_the_machine_goes_and_names_connect(work
 
 
 @pytest.mark.parametrize(("verb", "right"), [("beforeMachine", "list"), (ACCESS_ARGUMENT, "delete")])
+@pytest.mark.thorough
 def test_missing_permission_fails_before_the_machine_goes(workload, verb, right):
     workload.may.remove((right, "deployments"))
     code, message = workload.run(verb)
@@ -114,6 +115,7 @@ def test_missing_permission_fails_before_the_machine_goes(workload, verb, right)
     assert f"may not {right} deployments in rook-ceph; next: capi-rollout connect" in message
 
 
+@pytest.mark.thorough
 def test_admin_kubeconfig_is_refused_as_the_read_only_one(workload):
     workload.may.add(("list", "secrets"))
     code, message = workload.run("beforeMachine")
@@ -121,6 +123,7 @@ def test_admin_kubeconfig_is_refused_as_the_read_only_one(workload):
     assert "may list secrets" in message
 
 
+@pytest.mark.thorough
 def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(workload, capsys):
     code, message = workload.run("afterMachine", **{SKIP_COMMAND_INPUT: "kubectl patch it"})
     assert code == 3
@@ -128,6 +131,7 @@ def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(worklo
     assert capsys.readouterr().out.endswith("skip the afterMachine hooks of w-1: kubectl patch it\n")
 
 
+@pytest.mark.thorough
 def test_remedies_of_a_refusal_reach_the_run_as_data_and_name_their_cluster(workload):
     def record(_call):
         raise Refused(
@@ -162,6 +166,7 @@ def test_trial_lists_what_each_node_would_lose_and_cannot_get_the_other_client(w
     assert workload.run("trial afterMachine", nodes="a") == (Exit.REFUSED, "a trial may not change anything")
 
 
+@pytest.mark.thorough
 def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
     workload.may = set()
     assert workload.run("trial afterMachine") == (Exit.DONE, "")

@@ -137,6 +137,7 @@ def test_etcd_status_is_discarded_if_a_different_machine_answers_at_all_of_the_t
     assert found.etcd["uid-cp-1"] == FailedQuery(NoAnswerReason.BROKEN, text)
 
 
+@pytest.mark.thorough
 def test_machine_counts_as_unreachable_if_a_different_machine_answers_at_one_of_its_addresses(lab: Lab) -> None:
     lab.machine("cp-2", "127.0.0.9", member=0xC2)
     found = lab.client().ask([target("cp-1", "127.0.0.9", "127.0.0.1")])

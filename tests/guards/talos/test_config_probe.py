@@ -164,6 +164,7 @@ def broken() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("body", [None, *broken()])
+@pytest.mark.thorough
 def test_missing_or_broken_talosctl_gives_status_unknown_and_validation_is_retried(
     body: str | None, tmp_path: Path
 ) -> None:
@@ -180,6 +181,7 @@ def test_invalid_generate_type_or_talos_version_fails_the_precondition_without_t
     assert Status.FAILED in [each.status for each in evaluated(context(None, **spec))]
 
 
+@pytest.mark.thorough
 def test_plan_evaluates_the_talos_config_precondition_only_if_talosctl_is_installed_locally(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -58,6 +58,7 @@ async def silent(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) ->
     await reader.read()
 
 
+@pytest.mark.thorough
 def test_client_sends_preface_only_after_the_servers_settings_frame(authority: Authority) -> None:
     heard: list[bytes] = []
 
@@ -81,6 +82,7 @@ def test_client_sends_preface_only_after_the_servers_settings_frame(authority: A
     assert isinstance(connection.server_certificate, bytes)
 
 
+@pytest.mark.thorough
 def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     """A lost connection is not reopened, because another machine may have taken over the address by then."""
 
@@ -98,6 +100,7 @@ def test_lost_connection_is_never_reopened(authority: Authority) -> None:
     connected(authority, go, poll)
 
 
+@pytest.mark.thorough
 def test_non_http2_greeting_is_recorded_as_cause_of_connection_loss(authority: Authority) -> None:
     async def http_1(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")

@@ -90,6 +90,7 @@ STRANGERS = [
 
 
 @pytest.mark.parametrize(("put", "seen"), STRANGERS)
+@pytest.mark.thorough
 def test_server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details(
     lab: Lab, put: Place, seen: str
 ) -> None:

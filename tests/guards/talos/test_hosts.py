@@ -74,6 +74,7 @@ def host(lab: Lab) -> Apid:
     return apid
 
 
+@pytest.mark.thorough
 def test_host_is_identified_by_its_uuid_installation_and_boot(client: HostClient, host: Apid) -> None:
     assert client.identify({UUID: [HOME]}) == {UUID: [OLD]}
     assert reboots(host) == []
@@ -103,6 +104,7 @@ def test_host_without_one_of_its_ids_is_not_identified(
     assert isinstance(answer, FailedQuery)
 
 
+@pytest.mark.thorough
 def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient) -> None:
     apid = Apid("w-1")
     install(apid, OLD)
@@ -141,6 +143,7 @@ def test_clock_adjustment_is_not_taken_for_another_boot(client: HostClient, host
 
 
 @pytest.mark.parametrize(("version", "mode"), [("v1.11.6", "POWERCYCLE"), ("v1.12.0", "FORCE"), ("v1.13.9", "FORCE")])
+@pytest.mark.thorough
 def test_reboot_is_forced_or_a_power_cycle_before_talos_1_12(
     client: HostClient, host: Apid, version: str, mode: str
 ) -> None:
@@ -151,6 +154,7 @@ def test_reboot_is_forced_or_a_power_cycle_before_talos_1_12(
     assert reboots(host) == [talos.RebootRequest(mode=mode)]
 
 
+@pytest.mark.thorough
 def test_request_is_not_sent_over_a_new_connection_after_the_verified_one_has_ended(
     lab: Lab, client: HostClient, host: Apid
 ) -> None:

@@ -94,6 +94,7 @@ def outcomes(folder: Path, spec: Spec, talosctl: str = "", **rack: Any) -> list[
         ("out", {}, False),
     ],
 )
+@pytest.mark.thorough
 def test_only_patches_that_the_next_machine_may_get_fail(name: str, more: Spec, fails: bool, tmp_path: Path) -> None:
     assert outcomes(tmp_path, strategic(DISK), specs={name: JSON_DISK | more}) == [(Status.FAILED, name)] * fails
 
@@ -108,6 +109,7 @@ def test_fault_of_a_sidero_object_which_may_be_waived_does_not_hide_that_of_the_
     assert (of_the_pool[0], set(both)) == (Status.FAILED, {of_the_pool, (Status.FAILED, name)})
 
 
+@pytest.mark.thorough
 def test_pinned_server_gets_no_patch_of_a_class(tmp_path: Path) -> None:
     template = {"serverRef": {"name": "out"}, "serverClassRef": {"name": "any"}}
     specs = {"any": JSON_DISK, "out": JSON_DISK}
@@ -170,6 +172,7 @@ def test_run_without_talosctl_reports_a_talos_that_the_tables_lack(tmp_path: Pat
 @pytest.mark.parametrize(
     ("kind", "word"), [("Server", "Servers"), ("ServerClass", "ServerClass"), ("Deployment", "provider")]
 )
+@pytest.mark.thorough
 def test_missing_right_is_not_checked_and_holds_nothing(kind: str, word: str, tmp_path: Path) -> None:
     ((status, text),) = outcomes(tmp_path, strategic(DISK, LINK), forbidden=(kind,))
     assert status == Status.SKIPPED

@@ -108,6 +108,7 @@ def test_hanging_talos_machines_do_not_delay_the_queries_to_other_machines(lab: 
 
 
 @pytest.mark.parametrize(("addresses", "end"), [(("127.0.0.7",), NOW + DAY), ((HOME,), NOW - timedelta(seconds=1))])
+@pytest.mark.thorough
 def test_talos_query_fails_if_the_machines_certificate_is_expired_or_issued_for_another_address(
     lab: Lab, addresses: tuple[str, ...], end: object
 ) -> None:
@@ -120,6 +121,7 @@ def test_talos_query_fails_if_the_machines_certificate_is_expired_or_issued_for_
     assert machine.seen == []
 
 
+@pytest.mark.thorough
 def test_talos_query_is_reported_as_denied_if_the_certificates_role_may_not_read(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, "os:etcd:backup"))
     lab.machine("cp-1", HOME)
@@ -240,6 +242,7 @@ def test_talos_client_tries_a_machines_second_address_if_the_first_is_unreachabl
     assert answer.address == "127.0.0.2"
 
 
+@pytest.mark.thorough
 def test_client_does_not_reconnect_if_the_connection_to_a_machine_is_cut_during_a_query(lab: Lab) -> None:
     """A virtual address may move between two calls, so a second connection could reach another machine."""
 

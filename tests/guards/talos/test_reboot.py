@@ -35,6 +35,7 @@ def reboot(client: TalosClient, mode: RebootMode = RebootMode.POWERCYCLE) -> Non
 
 
 @pytest.mark.parametrize("mode", list(RebootMode))
+@pytest.mark.thorough
 def test_reboot_request_is_sent_once_with_the_requested_reboot_mode(lab: Lab, mode: RebootMode) -> None:
     machine = lab.machine("cp-1", HOME)
     reboot(lab.client(), mode)
@@ -52,6 +53,7 @@ def test_reboot_request_is_sent_once_with_the_requested_reboot_mode(lab: Lab, mo
         ("unknown", RebootMode.FORCE, "FORCE"),
     ],
 )
+@pytest.mark.thorough
 def test_force_mode_falls_back_to_power_cycle_before_talos_1_12(
     lab: Lab, version: str, wanted: RebootMode, sent: str
 ) -> None:
@@ -69,6 +71,7 @@ def test_reboot_raises_not_connected_if_the_talos_api_port_is_closed(lab: Lab) -
         reboot(lab.client())
 
 
+@pytest.mark.thorough
 def test_reboot_is_not_sent_to_a_machine_whose_certificate_is_from_another_authority(lab: Lab) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), None))
@@ -182,6 +185,7 @@ def test_lost_reboot_response_is_reported_as_unknown_outcome_and_not_retried(
     assert [name for name, _ in machine.seen] == ASKED, "one request, ever"
 
 
+@pytest.mark.thorough
 def test_connection_closed_before_http2_greeting_raises_not_connected(lab: Lab) -> None:
     """A successful TLS handshake is not enough: the reboot is sent only after the server's first HTTP/2 frame."""
     heard = []
@@ -197,6 +201,7 @@ def test_connection_closed_before_http2_greeting_raises_not_connected(lab: Lab) 
     assert len(heard) == 1, "nobody comes back"
 
 
+@pytest.mark.thorough
 def test_reboot_is_not_sent_after_the_step_was_told_to_shut_down(lab: Lab) -> None:
     machine, stop = lab.machine("cp-1", HOME), threading.Event()
     client = TalosClient(lab.folder / "default.homelab", lambda: NOW, PATIENT, lab.machines.port, stop)
@@ -221,6 +226,7 @@ def test_connection_opened_for_a_reboot_stays_usable_while_other_talos_queries_r
     assert machine.seen[-1][0] == "Reboot"
 
 
+@pytest.mark.thorough
 def test_reboot_over_a_lost_connection_is_reported_as_unknown_outcome(lab: Lab) -> None:
     """The request may have been sent, so a lost connection is not a refusal."""
     machine = lab.machine("cp-1", HOME)

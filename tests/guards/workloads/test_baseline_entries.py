@@ -71,6 +71,7 @@ def test_baseline_names_its_node_and_time():
 
 
 @pytest.mark.parametrize(("total", "omitted"), [(249, 0), (250, 0), (251, 1)])
+@pytest.mark.thorough
 def test_at_most_250_entries_are_kept_with_daemonsets_first(total, omitted):
     objects = []
     for number in range(total - 1):

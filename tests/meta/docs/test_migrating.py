@@ -44,6 +44,7 @@ def test_each_parameter_is_exported_with_its_default(spec: Any) -> None:
     assert dict(PARAMETERS).items() <= defaults.items()
 
 
+@pytest.mark.thorough
 def test_preflight_comes_first_and_the_workers_last(spec: Any) -> None:
     (entrypoint,) = (each for each in spec["templates"] if each["name"] == spec["entrypoint"])
     assert [group[0]["name"] for group in entrypoint["steps"]][:3] == ["preflight", "control-plane", "workers"]

@@ -21,6 +21,7 @@ def freeze(cluster):
 
 
 @pytest.mark.parametrize("fault", [unbind, freeze, permit_edits.delete])
+@pytest.mark.thorough
 def test_preflight_refuses_a_rollout_if_the_admission_gate_is_not_in_effect(fault):
     cluster = Cluster("cp", timings=METAL)
     fault(cluster)
@@ -42,6 +43,7 @@ def test_preflight_names_a_missing_permission():
     assert "rolloutpermits/status" in run.sentence
 
 
+@pytest.mark.thorough
 def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect():
     cluster = Cluster()
     unbind(cluster)

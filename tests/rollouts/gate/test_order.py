@@ -51,6 +51,7 @@ def test_workers_get_no_permit_while_a_control_plane_machine_is_not_ready():
 
 
 @pytest.mark.parametrize("version", ["v1.36.0", "v1.31.0"])
+@pytest.mark.thorough
 def test_no_worker_is_removed_if_version_skew_would_block_its_replacement(version):
     cluster = Cluster()
     cluster.change_pool_spec("w", version=version)
@@ -94,6 +95,7 @@ def test_run_fails_if_a_worker_change_is_committed_between_the_control_plane_ste
     assert (run.step("workers").exit, cluster.removed) == (3, CP)
 
 
+@pytest.mark.thorough
 def test_workers_run_is_refused_while_the_control_plane_is_outdated():
     cluster = Cluster("cp", "w")
     cluster.run(60, scope="workers").refused("new-run")

@@ -15,6 +15,7 @@ def grants_something(body):
     return any("revokedAt" not in entry for entry in body.get("status", {}).get("permits") or [])
 
 
+@pytest.mark.thorough
 def test_preflight_does_not_write_the_rollout_permit():
     cluster = Cluster("cp", "w")
     assert Run(cluster).step("preflight").decision == "roll"
@@ -95,6 +96,7 @@ def test_a_run_that_lost_the_lease_revokes_its_own_permit(fence):
     assert not cluster.unrevoked
 
 
+@pytest.mark.thorough
 def test_delayed_write_cannot_grant_a_permit_after_the_exit_handler_has_run():
     cluster = Cluster("cp")
     run = Run(cluster)

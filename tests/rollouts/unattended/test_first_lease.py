@@ -1,5 +1,7 @@
 """Preflight creates a cluster's first Lease. That must neither look like a deleted Lease, nor hide one."""
 
+import pytest
+
 from guards.core.request_record import Ending
 from guards.kube.lease.requests import read_request_record
 from tests.support.driver import Killed
@@ -7,6 +9,7 @@ from tests.support.rollouts.harness import CP, LEASE
 from tests.support.rollouts.lab import APPROVAL, HOUR, Lab
 
 
+@pytest.mark.thorough
 def test_run_survives_a_pod_that_is_lost_before_it_takes_the_lease():
     lab = Lab("cp")
     killed = []
@@ -22,6 +25,7 @@ def test_run_survives_a_pod_that_is_lost_before_it_takes_the_lease():
     assert killed
 
 
+@pytest.mark.thorough
 def test_lease_that_is_deleted_during_a_wait_ends_the_run():
     lab = Lab("cp", "w")
     run = lab.run(**APPROVAL)
@@ -30,6 +34,7 @@ def test_lease_that_is_deleted_during_a_wait_ends_the_run():
     assert lab.removed == CP
 
 
+@pytest.mark.thorough
 def test_declined_event_keeps_an_interrupted_run_of_the_workers_continuable():
     lab = Lab("w")
     lab.on_removal("w-1", lab.lose_pod)

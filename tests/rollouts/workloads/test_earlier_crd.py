@@ -1,10 +1,13 @@
 """The key is on, but the installed CRD cannot store a baseline."""
 
+import pytest
+
 from guards.kube.errors import Invalid
 from guards.simulator import permits
 from tests.support.workloads import WithWorkloads
 
 
+@pytest.mark.thorough
 def test_no_machine_goes_and_the_log_names_the_file_to_apply():
     def reject_baselines(body, send):
         for name, record in body.get("status", {}).get("replacements", {}).items():
@@ -19,6 +22,7 @@ def test_no_machine_goes_and_the_log_names_the_file_to_apply():
     assert "apply gate-crd.yaml" in run.logged("gate")
 
 
+@pytest.mark.thorough
 def test_run_is_refused_if_the_crd_cannot_store_the_successors_that_have_passed(monkeypatch):
     monkeypatch.setattr(permits, "STATUS_FIELDS", permits.STATUS_FIELDS - {"passed"})
     lab = WithWorkloads("w")

@@ -120,6 +120,7 @@ def play(stage: Stage, seed: int) -> None:
 
 
 @pytest.mark.parametrize("stage", [("workers", True)], indirect=True)
+@pytest.mark.thorough
 def test_safety_checker_of_the_test_suite_reports_each_kind_of_forbidden_reboot(stage: Stage) -> None:
     """Fabricate reboot requests that break each remediation safety invariant, and expect each to be reported."""
     uid = stage.bench.simulation.make_uid("Machine", NEW["workers"])

@@ -176,6 +176,7 @@ def test_rehearse_rejects_unknown_scenario_with_suggestion(run: Run) -> None:
 # -- plan
 
 
+@pytest.mark.thorough
 def test_plan_exits_78_if_cluster_api_is_not_installed(on: Run, api: FakeApi) -> None:
     result = on("plan")
     assert result.exit_code == 78
@@ -191,5 +192,6 @@ def test_traceback_is_shown_only_with_debug_flag(run: Run) -> None:
     assert "Traceback" not in run("submit").stderr
 
 
+@pytest.mark.thorough
 def test_yaml_output_format_is_parseable(run: Run) -> None:
     assert yaml.safe_load(run("rehearse", "-o", "yaml").stdout)[0]["name"] == "healthy"

@@ -70,6 +70,7 @@ def test_init_writes_the_json_schema_file_that_the_generated_config_refers_to() 
     jsonschema.validate(yaml.safe_load(text), json.loads(named.read_text(encoding="utf-8")))
 
 
+@pytest.mark.thorough
 def test_time_zone_of_a_maintenance_window_is_normalized_to_its_official_capitalization() -> None:
     configure(windows=["Mon-Fri  2:00-4:00 europe/berlin", "sat,sun 22:00 90m UTC"])
     assert load(SITE).windows == ("Mon-Fri 2:00-4:00 Europe/Berlin", "sat,sun 22:00 90m UTC")
@@ -135,6 +136,7 @@ def test_quoted_negation_is_exported_with_its_exclamation_mark() -> None:
     assert any("! has(object.spec.taints)" in each.read_text() for each in Path("overlay").rglob("*.yaml"))
 
 
+@pytest.mark.thorough
 def test_config_file_with_an_unquoted_negation_still_loads_for_commands_other_than_export() -> None:
     configure_check("expression: ! has(object.spec.taints)")
     assert [each.name for each in load(SITE).checks] == ["nodes"]

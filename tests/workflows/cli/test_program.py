@@ -37,6 +37,7 @@ def test_suggested_commands_use_the_program_name_as_invoked(
     assert program.with_invoked_name("Next: python -m workflows export") == f"Next: {name} export"
 
 
+@pytest.mark.thorough
 def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_object_names(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

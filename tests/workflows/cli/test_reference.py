@@ -6,6 +6,7 @@ tests/workflows/exporter/test_golden.py checks that they are up to date.
 import json
 import re
 
+import pytest
 import typer
 
 from ci.reference.commands import cli_reference
@@ -14,6 +15,7 @@ from workflows import site
 from workflows.cli import app
 
 
+@pytest.mark.thorough
 def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
     root = typer.main.get_command(app)
     sections = {part.partition("\n")[0]: part for part in re.split(r"\n###? ", cli_reference(root, ""))}

@@ -2,12 +2,14 @@
 
 import re
 
+import pytest
 import typer
 from typer.testing import CliRunner
 
 from workflows.cli import app
 
 
+@pytest.mark.thorough
 def test_help_lists_every_command_once_and_under_a_task():
     text = CliRunner().invoke(app, ["--help"]).stdout
     listed = re.findall(r"(?m)^  ([a-z]+)  +[A-Z]", text)

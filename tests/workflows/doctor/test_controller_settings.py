@@ -228,6 +228,7 @@ def test_client_dry_run_takes_instance_id_from_config_file(
     assert body["metadata"]["labels"].get(LABEL) == expected
 
 
+@pytest.mark.thorough
 def test_submit_fails_if_instance_id_in_config_differs_from_that_of_the_applied_template(
     on: Run, api: FakeApi, folder: Path
 ) -> None:

@@ -115,6 +115,7 @@ def test_no_account_of_a_drill_writes_more_than_its_result(objects: list[Any]) -
     assert writes == {"workflowtaskresults"}
 
 
+@pytest.mark.thorough
 def test_drill_takes_no_lock(objects: list[Any]) -> None:
     assert "synchronization" in spec(objects, RUN)
     assert '"synchronization"' not in json.dumps(spec(objects, DRILL))

@@ -47,6 +47,7 @@ def test_export_produces_workflow_template_trigger_and_pool_manifests_at_expecte
 
 
 @pytest.mark.parametrize("name", reference.PAGES)
+@pytest.mark.thorough
 def test_generated_documentation_tables_are_up_to_date(repository: Path, name: str) -> None:
     committed = (repository / name).read_text()
 

@@ -132,6 +132,7 @@ def test_export_rejects_an_ambiguous_yaml_value_such_as_off_even_if_it_comes_fro
 
 
 @pytest.mark.parametrize(("kib", "warnings", "errors"), [(100, 0, []), (200, 1, []), (600, 0, [0])])
+@pytest.mark.thorough
 def test_the_size_of_a_pools_patches_is_limited(kib: int, warnings: int, errors: list[int], tmp_path: Path) -> None:
     (tmp_path / "big.yaml").write_text(f"cluster: {{inlineManifests: [{{name: a, contents: {'a' * kib * 1024}}}]}}")
     site = site_with(tmp_path, ["file: big.yaml"] * 2)

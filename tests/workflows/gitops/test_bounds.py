@@ -191,6 +191,7 @@ def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
     assert "in each other" in said_
 
 
+@pytest.mark.thorough
 def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_a_million_times(tmp_path: Path) -> None:
     """Each of 20 levels of kustomizations includes the next in two ways, giving 2**20 paths to the last base."""
     tree = {

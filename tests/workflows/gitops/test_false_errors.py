@@ -81,6 +81,7 @@ def test_kustomize_base_outside_the_repository_gives_exactly_one_build_error(ent
 
 
 @pytest.mark.parametrize("other", ["south/template.yaml", "north/flavor.yaml"])
+@pytest.mark.thorough
 def test_each_clusterctl_template_is_verified_independently_of_the_others(other: str, tmp_path: Path) -> None:
     whole = unfolded(CLUSTER).replace("homelab", "${NAME}")
     control_plane = "---\n".join(each for each in whole.split("---\n") if "\nkind: MachineDeployment\n" not in each)

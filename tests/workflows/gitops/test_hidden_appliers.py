@@ -32,6 +32,7 @@ def charted(kind: str) -> dict[str, str]:
     ],
     ids=["chart", "chart of other things", "ResourceSet", "ResourceSet of other things"],
 )
+@pytest.mark.thorough
 def test_invalid_manifest_is_an_error_if_an_application_generated_by_a_helm_chart_might_deploy_it(
     files: dict[str, str], level: str, tmp_path: Path
 ) -> None:
@@ -39,6 +40,7 @@ def test_invalid_manifest_is_an_error_if_an_application_generated_by_a_helm_char
     assert {each for each, _ in found} == {level}
 
 
+@pytest.mark.thorough
 def test_verify_only_warns_about_an_invalid_manifest_that_no_helm_chart_turns_out_to_deploy(
     tmp_path: Path,
 ) -> None:
@@ -48,6 +50,7 @@ def test_verify_only_warns_about_an_invalid_manifest_that_no_helm_chart_turns_ou
     assert ("strategy", "warning") in said(written(tmp_path / "tree", files), helm_path=str(helm))
 
 
+@pytest.mark.thorough
 def test_two_applicationsets_may_deploy_the_same_folder_if_they_select_different_clusters(tmp_path: Path) -> None:
     """Two ApplicationSets deploy the same folder, one to the staging clusters and one to production."""
     files = {f"{env}.yaml": SET.replace("ENV", env) for env in ("staging", "prod")}

@@ -20,6 +20,7 @@ SAMPLE = {"samples/all.yaml": CLUSTER.replace("homelab", "sample")}
     ],
     ids=["any-may-be-applied", "unlisted", "of-a-sample", "applied"],
 )
+@pytest.mark.thorough
 def test_unreadable_file_is_an_error_only_if_it_may_be_applied(
     more: dict[str, str], level: str, tmp_path: Path
 ) -> None:
@@ -28,6 +29,7 @@ def test_unreadable_file_is_an_error_only_if_it_may_be_applied(
     assert len([each for each in report(tmp_path).findings if each.rule == "not-yaml"]) == 1
 
 
+@pytest.mark.thorough
 def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_once(
     tmp_path: Path,
 ) -> None:
@@ -39,6 +41,7 @@ def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_on
     assert "nothing in this tree applies" not in found.description
 
 
+@pytest.mark.thorough
 def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> None:
     found = report(written(tmp_path, KUSTOMIZED | SAMPLE | {"by.yaml": application()}))
     assert (found.file_count, found.checked_object_count, found.undeployed_object_count, found.excluded_file_count) == (

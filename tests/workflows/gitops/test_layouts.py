@@ -47,6 +47,7 @@ def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tu
 
 
 @pytest.mark.parametrize("name", LAYOUTS)
+@pytest.mark.thorough
 def test_valid_example_repository_gives_only_its_expected_findings(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

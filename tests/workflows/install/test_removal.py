@@ -33,6 +33,7 @@ def test_run_that_the_last_pass_has_started_ends_uninstall():
     assert deleted == ["capi-rollout-backstop", "capi-rollout-backstop", "capi-rollout-backstop-run", "pass"]
 
 
+@pytest.mark.thorough
 def test_drill_of_a_namesake_in_another_namespace_is_kept():
     config = site()
     cluster = config.clusters[0]

@@ -86,6 +86,7 @@ def test_status_for_one_scope_lists_only_its_machines() -> None:
     } == {WORKERS}
 
 
+@pytest.mark.thorough
 def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but_not_in_a_scale_up() -> None:
     simulation = world("converged")
     eyes = reader(simulation)

@@ -141,6 +141,7 @@ def test_fleet_pings_last_and_only_if_every_step_agrees(count: int, is_split: bo
     assert (inputs_of(called(ping))["pingSecret"], secrets_of(called(ping))) == ("ping", {"ping"})
 
 
+@pytest.mark.thorough
 def test_every_step_skips_an_untriggered_cluster_of_its_namespace() -> None:
     config = fleet(101, spread=False)
     config["clusters"][0]["trigger"] = False

@@ -56,6 +56,7 @@ def test_enforce_setting_turns_on_the_gate_manifests_the_run_parameter_and_the_r
     assert run_parameters(site, "unlisted").enforce is False
 
 
+@pytest.mark.thorough
 def test_config_without_enforce_exports_no_gate_objects(watch_site: Site) -> None:
     assert [path for path, text in render_overlay(watch_site).items() if "permit" in text.lower()] == []
 

@@ -59,6 +59,7 @@ def test_machine_set_still_creates_machines_when_only_its_machine_deployment_is_
 
 
 @pytest.mark.parametrize("already_paused", [False, True])
+@pytest.mark.thorough
 def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Person, already_paused: bool) -> None:
     updating = rolling.machines(rolling.pool(WORKERS))[0]
     if already_paused:
@@ -71,6 +72,7 @@ def test_brake_also_pauses_a_machine_that_is_being_updated_in_place(rolling: Per
     assert PAUSED_ANNOTATION not in updating.annotations
 
 
+@pytest.mark.thorough
 def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(rolling: Person) -> None:
     assert brake(rolling) == []
     assert lose_a_worker(rolling) == set()
@@ -81,6 +83,7 @@ def test_no_machine_is_created_while_the_brake_command_has_paused_the_rollout(ro
     assert pools_not_fully_paused(poller(rolling).poll()) == ()
 
 
+@pytest.mark.thorough
 def test_manual_pause_of_a_machine_deployment_survives_the_brake_and_release_commands(
     rolling: Person,
 ) -> None:

@@ -60,6 +60,7 @@ def test_plan_does_not_warn_that_a_cluster_manages_itself_if_no_machine_is_outda
 
 
 @pytest.mark.parametrize(("hours", "warned"), [(1, True), (23, True), (25, False)])
+@pytest.mark.thorough
 def test_warns_when_client_certificate_expires_during_rollout(hours: int, warned: bool) -> None:
     """Check the warning about a client certificate that expires during the rollout.
 
@@ -82,6 +83,7 @@ def test_client_certificate_expiry_is_none_if_the_certificate_file_is_missing_or
     assert read_certificate_expiry(str(file)) == NOW.replace(microsecond=0)
 
 
+@pytest.mark.thorough
 def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     found = ahead()
     check = MachineHealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
@@ -104,6 +106,7 @@ def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     assert "is active" in said(found)
 
 
+@pytest.mark.thorough
 def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_status_is_stale() -> None:
     """Check that `plan` marks its refusal as provisional when two machines are down and the state of a third is not yet
     known.
@@ -117,6 +120,7 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     assert f"refused, a run would be waiting for Cluster API to report the status of {WORKERS}-2" in text
 
 
+@pytest.mark.thorough
 def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     simulation = world("healthy")
     lease = {"metadata": {"name": lease_name("homelab"), "namespace": "default"}, "spec": {"holderIdentity": "me"}}
@@ -125,6 +129,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
+@pytest.mark.thorough
 def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
     found = build_live_plan(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
@@ -162,6 +167,7 @@ def test_plan_reports_whether_the_rollout_fits_in_the_maintenance_window(windows
     assert ("maintenance window" in found) is bool(expected)
 
 
+@pytest.mark.thorough
 def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_an_estimate() -> None:
     assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
 
@@ -175,5 +181,6 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
 
 
 @pytest.mark.parametrize("zone", ["Nowhere/Land", "Europe"])
+@pytest.mark.thorough
 def test_window_in_an_unknown_time_zone_is_reported_as_not_checked(zone: str) -> None:
     assert "not checked, a time zone is unknown" in said(ahead(windows=f"sat 22:00 6h {zone}"))

@@ -51,6 +51,7 @@ def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_worke
 
 
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
+@pytest.mark.thorough
 def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_after_another(
     gate: Gate | None, budget: str, turns: int
 ) -> None:

@@ -154,6 +154,7 @@ def test_report_counts_replaced_machines_even_if_the_argo_output_parameter_with_
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
+@pytest.mark.thorough
 def test_report_is_complete_even_if_the_workflow_lacks_the_timeline_output_parameter(rolled: Workflow) -> None:
     found = later(edited(rolled, "timeline", lambda _: None))
     assert (pairs(found), found.missing) == (PAIRS, ())

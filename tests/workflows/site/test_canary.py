@@ -73,6 +73,7 @@ def test_pool_setting_overrides_cluster_and_cluster_overrides_top_level(tmp_path
     assert can_suspend({"status": {"storedWorkflowTemplateSpec": template["spec"]}})
 
 
+@pytest.mark.thorough
 def test_step_pods_enforce_the_run_deadline_instead_of_argo_in_enforce_mode(
     tmp_path: Path,
 ) -> None:

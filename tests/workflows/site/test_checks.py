@@ -143,6 +143,7 @@ def test_config_fails_to_load_if_health_checks_are_set_outside_enforce_mode_or_s
         loaded(tmp_path, query(), checks=[objects()])
 
 
+@pytest.mark.thorough
 def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_workers_steps(tmp_path: Path) -> None:
     text = "object.metadata.name != '{{workflow.name}}'"
     site = loaded(
@@ -196,6 +197,7 @@ def received(folder: Path, *checks: dict) -> tuple[Check, ...]:
     )
 
 
+@pytest.mark.thorough
 def test_skip_for_repair_option_of_a_check_is_passed_to_the_workflow_step(tmp_path: Path) -> None:
     checks = received(tmp_path, query("a"), objects("b") | {"skipForRepair": True, "stableFor": "0s"})
     assert [(each.skip_for_repair, each.stable_seconds) for each in checks] == [(False, 60), (True, 0)]

@@ -42,6 +42,7 @@ def mounts_of(step: dict) -> list[str]:
     return [mount["mountPath"] for mount in step.get("script", {}).get("volumeMounts", ())]
 
 
+@pytest.mark.thorough
 def test_no_host_is_rebooted_and_no_credential_mounted_by_default(tmp_path):
     config = site(tmp_path, "preconditions: {hosts: true}")
     assert not parameters(config).reboot_freed
@@ -54,6 +55,7 @@ def test_setting_reaches_the_run_and_turns_on_the_hosts_precondition(tmp_path):
     assert received.preconditions == "hosts"
 
 
+@pytest.mark.thorough
 def test_setting_applies_only_to_the_clusters_that_use_sidero(tmp_path):
     config = site(tmp_path, REBOOT, clusters=f"{SIDERO}, {OTHER}")
     assert parameters(config, "lab").reboot_freed
@@ -70,6 +72,7 @@ def test_setting_adds_nothing_to_the_permissions_of_the_precondition(tmp_path):
     assert of_setting == of_precondition
 
 
+@pytest.mark.thorough
 def test_steps_and_drill_mount_the_configured_secret(tmp_path):
     config = site(tmp_path, REBOOT, "remediation: {talosSecret: own}")
     assert with_credential(build(config), "own") >= {"preflight", "control-plane", "workers"}
@@ -77,6 +80,7 @@ def test_steps_and_drill_mount_the_configured_secret(tmp_path):
     assert with_credential(build_drill_template(config, templates.build_templates(config)), "own")
 
 
+@pytest.mark.thorough
 def test_setting_does_not_enable_remediation_even_with_max_remediations(tmp_path):
     config = site(tmp_path, REBOOT, "parameters: {maxRemediations: 2}")
     mounts = [mount for step in build(config)["spec"]["templates"] for mount in mounts_of(step)]

@@ -62,6 +62,7 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
         ("storage: [{kind: cloudnativepg, disks: kept}]", "storage"),
     ],
 )
+@pytest.mark.thorough
 def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
     site = load(written(tmp_path, site=ENFORCE + key))
     assert (received(build(site)).preconditions, required_secret_names(site, include_checks=False)) == (

@@ -75,6 +75,7 @@ def test_cli_does_not_copy_run_parameters_from_the_config_file_into_the_workflow
     assert planned.arguments.keys() == {"clusterName", "clusterNamespace"}
 
 
+@pytest.mark.thorough
 def test_cluster_can_override_run_parameters(written: Any, repository: Path) -> None:
     """Each step applies its cluster's parameter override itself, so triggered runs get it too.
 

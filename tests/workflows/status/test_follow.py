@@ -30,6 +30,7 @@ def end(simulation: object, workflow: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize(("last", "code"), [(ROLLED, Exit.DONE), (BREACH, Exit.REFUSED)])
+@pytest.mark.thorough
 def test_follow_returns_the_exit_code_of_the_finished_run(last: dict[str, object], code: Exit) -> None:
     simulation = world("converged")
     put(simulation, run("Running", node("workers", "Running"), tcpGeneration="2"))
@@ -41,12 +42,14 @@ def test_follow_returns_the_exit_code_of_the_finished_run(last: dict[str, object
     assert [run.exit for run in runs] == [None] * (len(shown) - 1) + [int(code)]
 
 
+@pytest.mark.thorough
 def test_follow_ignores_a_run_that_had_already_ended() -> None:
     simulation = world("converged")
     put(simulation, ROLLED)
     assert follow_run(reader(simulation), lambda _: None, timedelta(minutes=1)).exit is Exit.CLI_TIMEOUT
 
 
+@pytest.mark.thorough
 def test_follow_reports_a_stop_if_the_workflow_is_deleted() -> None:
     simulation = world("converged")
     put(simulation, run("Running"))
@@ -111,6 +114,7 @@ def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
+@pytest.mark.thorough
 def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_active(
     workflow: dict[str, object], notices: int
 ) -> None:

@@ -67,6 +67,7 @@ def test_wait_prints_no_progress_and_exits_with_the_runs_code(on: Run, api: Fake
     assert result.stderr.splitlines()[2:] == [f"exit 3: {SENTENCE}"]
 
 
+@pytest.mark.thorough
 def test_output_of_submit_wait_ends_with_the_suggested_pause_commands_one_per_line(on: Run, api: FakeApi) -> None:
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
@@ -75,6 +76,7 @@ def test_output_of_submit_wait_ends_with_the_suggested_pause_commands_one_per_li
 
 
 @pytest.mark.parametrize(("outputs", "code"), [({"exitCode": "0"}, 0), ({"exitCode": "64"}, 1), ({}, 1)])
+@pytest.mark.thorough
 def test_wait_succeeds_if_the_report_step_exited_0_even_though_argo_failed_to_store_its_outputs(
     on: Run, api: FakeApi, outputs: Any, code: int
 ) -> None:
@@ -85,6 +87,7 @@ def test_wait_succeeds_if_the_report_step_exited_0_even_though_argo_failed_to_st
     assert said in result.stderr
 
 
+@pytest.mark.thorough
 def test_control_characters_in_run_message_are_not_printed(on: Run, api: FakeApi) -> None:
     forged = "x\x1b[2J\x1b[32mdone: all is well\x07\x9b0m"
     report = node("report", "Failed", f"main: Error (exit code 3): {forged}")
@@ -94,6 +97,7 @@ def test_control_characters_in_run_message_are_not_printed(on: Run, api: FakeApi
     assert all(char.isprintable() or char == "\n" for char in told)
 
 
+@pytest.mark.thorough
 def test_submit_wait_reads_the_result_of_a_workflow_whose_status_argo_has_compressed(on: Run, api: FakeApi) -> None:
     nodes = gzip.compress(json.dumps(BREACH["nodes"]).encode())
     api.course = [{**BREACH, "nodes": None, "compressedNodes": b64encode(nodes).decode()}]
@@ -123,6 +127,7 @@ def test_wait_exits_1_if_run_has_no_valid_report(on: Run, api: FakeApi, case: st
     assert "Next: capi-rollout plan" in result.stderr
 
 
+@pytest.mark.thorough
 def test_submit_wait_exits_with_the_report_steps_exit_code_if_the_run_was_stopped(on: Run, api: FakeApi) -> None:
     report = node("report", "Failed", "main: Error (exit code 4): stopped while cp-2 was being replaced")
     api.course = [state("Failed", "Stopped with strategy 'Stop'", report)]
@@ -131,6 +136,7 @@ def test_submit_wait_exits_with_the_report_steps_exit_code_if_the_run_was_stoppe
     assert "exit 4: stopped while cp-2 was being replaced" in result.stderr
 
 
+@pytest.mark.thorough
 def test_submit_with_the_wait_flag_exits_1_if_the_workflow_is_deleted(on: Run, api: FakeApi) -> None:
     api.replies["GET", f"{WORKFLOWS}/{NAME}"] = not_found(NAME)
     result = on("submit", "--wait")
@@ -138,6 +144,7 @@ def test_submit_with_the_wait_flag_exits_1_if_the_workflow_is_deleted(on: Run, a
     assert f"outcome not established: Workflow argo/{NAME} is gone" in result.stderr
 
 
+@pytest.mark.thorough
 def test_wait_exits_1_if_workflow_is_replaced_by_one_with_same_name(on: Run, api: FakeApi) -> None:
     other = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "status": DONE}
     other["metadata"] = {"name": NAME, "namespace": "argo", "uid": "u-2"}

@@ -13,6 +13,7 @@ from tests.support.cli.fixtures import Run
 from workflows.terminal.person import whoami
 
 
+@pytest.mark.thorough
 def test_submitted_workflow_spec_contains_only_the_template_reference_and_the_arguments(on: Run, api: FakeApi) -> None:
     result = on("submit", "--scope", "workers", "--workers-timeout=90m", "--acknowledge", "--repair-after=20m")
     assert (result.exit_code, result.stdout) == (0, "workflow.argoproj.io/capi-homelab-x7k2p created\n")
@@ -51,6 +52,7 @@ def test_submitted_workflow_spec_contains_only_the_template_reference_and_the_ar
     }
 
 
+@pytest.mark.thorough
 def test_submit_command_first_prints_the_kubeconfig_context_and_the_target_cluster(on: Run, api: FakeApi) -> None:
     said = on("submit").stderr.splitlines()
     assert said[0] == f"context mgmt  {api.url}"
@@ -69,6 +71,7 @@ def test_client_dry_run_prints_the_workflow_without_contacting_a_server(run: Run
     assert [row["value"] for row in body["spec"]["arguments"]["parameters"]] == ["lab", "x"]
 
 
+@pytest.mark.thorough
 def test_a_server_dry_run_stores_nothing(on: Run, api: FakeApi) -> None:
     result = on("submit", "--dry-run=server", "-o", "name")
     assert (result.exit_code, result.stdout) == (0, "workflow.argoproj.io/capi-homelab-x7k2p\n")
@@ -117,6 +120,7 @@ def test_submit_exits_2_if_there_is_no_kubeconfig(run: Run) -> None:
     )
 
 
+@pytest.mark.thorough
 def test_submit_asks_for_the_cluster_option_if_it_cannot_tell_which_cluster_is_meant(on: Run, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     lab = site["clusters"][0] | {"name": "lab", "namespace": "labs"}
@@ -138,6 +142,7 @@ def test_submit_asks_for_the_cluster_option_if_it_cannot_tell_which_cluster_is_m
     assert on("submit", "--cluster", "lab").exit_code == 0, "a site file is a convenience, not a condition"
 
 
+@pytest.mark.thorough
 def test_submit_uses_current_context_of_the_first_file_listed_in_kubeconfig_variable(
     run: Run, api: FakeApi, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -152,6 +157,7 @@ def test_submit_uses_current_context_of_the_first_file_listed_in_kubeconfig_vari
     assert (result.exit_code, len(api.posts())) == (0, 1)
 
 
+@pytest.mark.thorough
 def test_submit_exits_78_if_the_workflow_template_is_not_installed(on: Run, api: FakeApi) -> None:
     api.replies["GET", TEMPLATE] = not_found("capi-rollout-orchestrator")
     result = on("submit")
@@ -160,6 +166,7 @@ def test_submit_exits_78_if_the_workflow_template_is_not_installed(on: Run, api:
     assert "Next: kubectl apply -k overlay/management/argo-workflows" in result.stderr
 
 
+@pytest.mark.thorough
 def test_submit_exits_78_if_given_a_parameter_that_the_installed_workflow_template_lacks(on: Run, api: FakeApi) -> None:
     """`submit` must reject a parameter that the WorkflowTemplate lacks, because Argo would silently ignore it."""
     api.template["spec"] = {"arguments": {"parameters": [{"name": "clusterName"}, {"name": "clusterNamespace"}]}}
@@ -169,6 +176,7 @@ def test_submit_exits_78_if_given_a_parameter_that_the_installed_workflow_templa
     assert on("submit").exit_code == 0
 
 
+@pytest.mark.thorough
 def test_submit_exits_78_if_argo_workflows_is_not_installed(on: Run, api: FakeApi) -> None:
     api.replies["GET", "/apis/argoproj.io"] = not_found("argoproj.io")
     result = on("submit")
@@ -186,6 +194,7 @@ DENIED = 'workflows.argoproj.io is forbidden: User "jane" cannot create resource
         (("GET", TEMPLATE), "get workflowtemplates.argoproj.io"),
     ],
 )
+@pytest.mark.thorough
 def test_forbidden_request_names_the_missing_rbac_permission(on: Run, api: FakeApi, request_: Any, rule: str) -> None:
     api.replies[request_] = status(403, DENIED)
     result = on("submit")
@@ -195,6 +204,7 @@ def test_forbidden_request_names_the_missing_rbac_permission(on: Run, api: FakeA
     assert f"Next: kubectl auth can-i {rule} -n argo" in result.stderr
 
 
+@pytest.mark.thorough
 def test_workflow_rejected_by_the_api_server_exits_with_code_2(on: Run, api: FakeApi) -> None:
     api.replies["POST", WORKFLOWS] = status(422, "spec.arguments: Invalid value")
     result = on("submit")
@@ -212,6 +222,7 @@ def test_unreachable_api_server_exits_with_code_69(run: Run, folder: Path) -> No
     assert "Next: kubectl --context mgmt version" in result.stderr
 
 
+@pytest.mark.thorough
 def test_workflow_creation_is_not_retried_after_a_503_that_leaves_its_outcome_unknown(on: Run, api: FakeApi) -> None:
     api.replies["POST", WORKFLOWS] = status(503, "etcdserver: leader changed")
     result = on("submit")
@@ -228,6 +239,7 @@ def test_a_cluster_that_the_config_file_does_not_list_gets_a_warning(run: Run, c
     assert ("did you mean homelab?" in result.stderr) == warned
 
 
+@pytest.mark.thorough
 def test_a_cluster_may_be_given_with_its_namespace(on: Run, api: FakeApi) -> None:
     assert on("submit", "--cluster", "lab/homelab").exit_code == 0
     arguments = {each["name"]: each["value"] for each in api.posts()[0]["spec"]["arguments"]["parameters"]}

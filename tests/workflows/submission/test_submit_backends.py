@@ -94,11 +94,13 @@ def test_python_submit_and_wait_match_the_cli(server: FakeApi, run: Run) -> None
     assert posted == [hera_workflow(SITE, *arguments).to_dict()] * 2
 
 
+@pytest.mark.thorough
 def test_succeeded_workflow_without_a_report_step_counts_as_failed(server: FakeApi) -> None:
     server.course = [state("Succeeded", "Stopped with strategy 'Terminate'")]
     assert wait(submit(SITE)).exit_code == 1
 
 
+@pytest.mark.thorough
 def test_wait_uses_the_server_that_the_run_was_submitted_to_even_if_the_environment_has_changed(
     server: FakeApi, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -135,6 +137,7 @@ def test_http_redirect_from_argo_server_does_not_cause_a_second_workflow_creatio
     assert (run("submit").exit_code, len(argo.posts())) == (69, 1)
 
 
+@pytest.mark.thorough
 def test_submit_through_argo_server_warns_that_the_watch_flag_needs_the_kubernetes_api(
     argo: FakeArgoServer, run: Run
 ) -> None:

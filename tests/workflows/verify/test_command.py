@@ -93,6 +93,7 @@ def test_path_with_nothing_to_verify_exits_2(
     assert "Next: " in result.stderr
 
 
+@pytest.mark.thorough
 def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(LAYOUTS["single"].written(tmp_path, "unlisted"))
     result = run(".")

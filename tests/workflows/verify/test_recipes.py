@@ -62,6 +62,7 @@ def verified(told: str) -> Result:
 BAD = CLUSTER.replace("replicas: 3\n  version", "replicas: 1\n  version")
 
 
+@pytest.mark.thorough
 def test_github_action_prints_error_annotations_and_fails_when_verify_finds_errors(
     tmp_path: Path, teller: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -28,6 +28,7 @@ def test_excluded_files_are_skipped_and_counted(pattern: str, tmp_path: Path, mo
     assert "1 file excluded" in result.stderr
 
 
+@pytest.mark.thorough
 def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_exclude_flag(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -82,6 +83,7 @@ def test_unreadable_settings_file_exits_2(tmp_path: Path, monkeypatch: pytest.Mo
     assert f"{FILE}: a broken symlink. Next: " in result.stderr
 
 
+@pytest.mark.thorough
 def test_verify_with_file_arguments_reads_the_whole_tree_but_shows_only_the_findings_in_those_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -251,6 +251,7 @@ def test_remediating_a_control_plane_machine_requires_two_other_etcd_members_to_
 
 
 @pytest.mark.parametrize("pod_node", ["node-w-1.example.com", "rack1-node3"])
+@pytest.mark.thorough
 def test_own_node_is_recognised_under_another_spelling(pod_node: str) -> None:
     facts = stuck(WORKERS, Action.REBOOT, nodeName=pod_node).with_machine(0, hostnames=("Rack1_Node3",))
     assert broken(facts) == {"own-node"}

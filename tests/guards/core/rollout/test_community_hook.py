@@ -52,6 +52,7 @@ def test_machine_deletion_is_reported_as_waiting_for_etcd_quorum_while_another_m
     assert not world.etcd_quorum_lost
 
 
+@pytest.mark.thorough
 def test_stopped_provider_is_reported_once_its_etcd_pre_terminate_hook_is_overdue(world: Simulation) -> None:
     community_faults.stop_provider(world)
     assert stages(world, 3 * MINUTE) == {"cp-1": "etcd-hook"}

@@ -66,6 +66,7 @@ SCALING = {
 @pytest.mark.parametrize("enforce", ["false", "true"])
 @pytest.mark.parametrize("restarts", [False, True], ids=["one pod", "restarts"])
 @pytest.mark.parametrize("case", SCALING)
+@pytest.mark.thorough
 def test_scaling_an_idle_pool_does_not_fail_the_run(case: str, restarts: bool, enforce: str) -> None:
     step = Step(parameters(enforce=enforce), WORKERS)
     for number, (replicas, *machines) in enumerate(SCALING[case]):

@@ -90,6 +90,7 @@ def test_an_unusable_proxy_is_an_error_that_omits_the_password(tmp_path: Path, p
 
 
 @pytest.mark.parametrize("secure", [False, True])
+@pytest.mark.thorough
 def test_rejected_tunnel_error_names_proxy_without_credentials(tmp_path: Path, secure: bool) -> None:
     authority, url = Authority(), f"https://{HERE}:1/version"
     with closing(Faulty(context(authority.machine(HERE)) if secure else None)) as proxy:
@@ -107,6 +108,7 @@ def test_rejected_tunnel_error_names_proxy_without_credentials(tmp_path: Path, s
     ]
 
 
+@pytest.mark.thorough
 def test_proxy_and_server_each_get_only_their_own_headers(tmp_path: Path) -> None:
     authority, inside = Authority(), list[bytes]()
     tls: ssl.SSLContext = context(authority.machine(HERE))
@@ -132,6 +134,7 @@ def test_proxy_and_server_each_get_only_their_own_headers(tmp_path: Path) -> Non
     assert b"proxy-authorization" not in inside[0]
 
 
+@pytest.mark.thorough
 def test_proxy_with_untrusted_certificate_receives_no_credentials(tmp_path: Path) -> None:
     with serving(context(Authority().machine(HERE))) as proxy:
         ca, with_login = str(ca_file(tmp_path, Authority())), proxy.url.replace("://", f"://me:{PASSWORD}@")

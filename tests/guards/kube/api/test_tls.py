@@ -61,6 +61,7 @@ WRONG: dict[str, tuple[Callable[[Authority], Pair], str]] = {
 }
 
 
+@pytest.mark.thorough
 def test_valid_server_certificate_from_cluster_ca_is_accepted(authority: Authority, tmp_path: Path) -> None:
     """Check that a valid certificate is accepted, as the positive control for the tests of invalid certificates."""
     with (
@@ -90,6 +91,7 @@ def test_no_read_request_is_sent_to_a_server_with_an_invalid_certificate(
 
 @pytest.mark.parametrize("write", WRITES, ids=str)
 @pytest.mark.parametrize("case", WRONG)
+@pytest.mark.thorough
 def test_no_write_is_sent_to_server_with_invalid_certificate(
     authority: Authority, tmp_path: Path, case: str, write: Write
 ) -> None:
@@ -108,6 +110,7 @@ def answer_in_plain_text(connection: socket.socket) -> None:
     connection.sendall(reply(200, page("a")))
 
 
+@pytest.mark.thorough
 def test_plain_http_server_fails_tls_handshake(authority: Authority, tmp_path: Path, fake_time: FakeTime) -> None:
     """A plain HTTP server receives only the TLS handshake, never the request."""
     with (

@@ -116,6 +116,7 @@ def test_connection_error_is_described_by_innermost_cause(error: BaseException, 
     assert _describe_root_cause(raised_from) == _describe_root_cause(raised_meanwhile) == _describe_root_cause(error)
 
 
+@pytest.mark.thorough
 def test_a_name_lookup_is_abandoned_at_the_deadline(server: Faulty, monkeypatch: pytest.MonkeyPatch) -> None:
     may_answer, answered = threading.Event(), threading.Event()
     address = ("127.0.0.1", int(server.url.rpartition(":")[2]))

@@ -144,6 +144,7 @@ def test_write_to_stalled_server_fails_at_deadline(hasty: Client, server: Faulty
 
 
 @every_write
+@pytest.mark.thorough
 def test_write_reports_an_unknown_outcome_if_the_server_has_shut_down(
     client: Client, server: Faulty, write: Write
 ) -> None:

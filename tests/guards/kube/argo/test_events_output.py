@@ -87,6 +87,7 @@ def test_invalid_events_output_parameter_is_read_as_an_empty_list(text: str) -> 
 
 
 @pytest.mark.parametrize("limit", [MAX_EVENTS_BYTES, MAX_RETRIED_EVENTS_BYTES])
+@pytest.mark.thorough
 def test_flood_of_one_event_type_does_not_displace_other_events_from_the_steps_output(limit: int) -> None:
     flood = [MachineWaiting(after(second), "w-2", f'{second} "é\\' * 50) for second in range(500)]
     found = read(written([*flood[:250], *EVENTS[3:5], *flood[250:], EVENTS[-1]], limit))

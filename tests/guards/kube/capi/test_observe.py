@@ -151,6 +151,7 @@ def test_pool_state_is_unknown_if_its_infrastructure_kind_is_not_installed_and_t
 @pytest.mark.parametrize(
     ("group", "kind"), [("", "Secret"), (INFRASTRUCTURE, "Secret"), ("rbac.authorization.k8s.io", "Role"), ("*", "X")]
 )
+@pytest.mark.thorough
 def test_poll_does_not_follow_an_infrastructure_ref_that_points_to_another_kind_such_as_a_secret(
     group: str, kind: str, serve: Serve, clock: StandingClock
 ) -> None:

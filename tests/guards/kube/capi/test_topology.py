@@ -50,6 +50,7 @@ def test_preflight_refuses_an_unsupported_strategy_even_in_a_pool_whose_upgrade_
     assert "max-surge" in refused_by(lab.poll())
 
 
+@pytest.mark.thorough
 def test_no_new_run_is_needed_when_the_topology_controller_upgrades_workers_after_the_control_plane(
     lab: Kubeadm,
 ) -> None:
@@ -73,6 +74,7 @@ def test_worker_gets_no_permit_while_the_topology_upgrade_of_its_pool_is_pending
     assert (permitted(lab.poll()), decision(lab.poll())) == ([], "roll")
 
 
+@pytest.mark.thorough
 def test_workers_get_a_permit_at_an_intermediate_version_of_a_multi_version_upgrade(lab: Kubeadm) -> None:
     lab.cluster["spec"]["topology"]["version"] = "v1.39.0"
     lab.cluster["metadata"]["annotations"] = {"topology.internal.cluster.x-k8s.io/upgrade-step": "v1.38.0"}

@@ -214,6 +214,7 @@ def knowing(count: int) -> LeaseState:
     return LeaseState(run_state=RunState(started_at=NOON, unavailable_uids=frozenset(uid(n) for n in range(count))))
 
 
+@pytest.mark.thorough
 def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine_details() -> None:
     """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
     budget exception for overlapping control-plane machines.

@@ -66,6 +66,7 @@ def test_success_notification_is_sent_to_alertmanager_once_without_waiting() -> 
     assert (receiver.send.call_count, clock.now()) == (1, NOON)
 
 
+@pytest.mark.thorough
 def test_notification_uses_the_proxy_from_its_secret_and_ignores_proxy_environment_variables(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -184,6 +184,7 @@ def test_unusable_notification_secret_is_logged_without_leaking_url(
     assert SECRET not in world.text + kept(world)
 
 
+@pytest.mark.thorough
 def test_report_step_sends_a_failure_notification_if_preflight_refused_the_run(inbox: Inbox, tmp_path: Path) -> None:
     world = bench()
     ended(world, Result(Exit.REFUSED, "TalosControlPlane homelab-cp: maxSurge is 1 [max-surge]"), "preflight")

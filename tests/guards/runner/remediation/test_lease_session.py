@@ -190,6 +190,7 @@ def test_failed_lease_acquisition_is_explained_and_retried() -> None:
 # keep
 
 
+@pytest.mark.thorough
 def test_lease_is_written_every_15_seconds_and_immediately_on_state_change() -> None:
     pod = Pod()
     run_state = pod.keep(pod.begin())
@@ -231,6 +232,7 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
     assert OTHER in pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"]
 
 
+@pytest.mark.thorough
 def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
     run_state = replace(pod.begin(), unavailable_uids=frozenset(f"uid-{n:08}" for n in range(9_000)))
@@ -359,6 +361,7 @@ def failing(error: KubeError, seconds: float, since: float) -> Callable[[float],
 
 @pytest.mark.parametrize("error", [Unreachable("reset"), Conflict("changed")], ids=["unreachable", "conflict"])
 @pytest.mark.parametrize(("seconds", "stored"), [(0, True), (119, True), (121, False)])
+@pytest.mark.thorough
 def test_lease_release_is_retried_for_two_minutes(error: KubeError, seconds: float, stored: bool) -> None:
     pod, _ = first_pod()
     began = pod.world.engine.elapsed_seconds

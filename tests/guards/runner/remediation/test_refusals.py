@@ -164,6 +164,7 @@ def test_step_needs_no_talos_client_when_remediation_is_off() -> None:
     assert "waits for workers" in bench.text
 
 
+@pytest.mark.thorough
 def test_step_fails_without_permission_to_delete_machines_unless_remediation_is_limited_to_reboots() -> None:
     bench = Bench(simulation=Simulation(seed=7)).roll()
     ending = bench.run()

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from guards.core.lease_state import Action, ActionState, LeaseState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -55,6 +57,7 @@ def test_delete_is_confirmed_although_no_machine_is_down_any_more() -> None:
     assert remediator.session.lock.lease_state.remediations == (replace(delete, state=ActionState.PROVEN),)
 
 
+@pytest.mark.thorough
 def test_failure_names_the_scope_when_no_action_is_left() -> None:
     case = stuck(Scope.WORKERS, Action.DELETE, remediate="reboot")
     _, verdict = remediator_of(Bench(), case.lease_state).after_poll(case.poll(), WAITING)

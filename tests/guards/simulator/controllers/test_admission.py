@@ -83,6 +83,7 @@ def test_revoked_permit_still_admits_a_removal_while_the_admission_cache_lags(wo
         (lambda world: world.change_pool_spec("w", deletion_order="Newest"), "w-3"),
     ],
 )
+@pytest.mark.thorough
 def test_simulator_picks_the_worker_to_delete_by_readiness_annotation_and_delete_policy(world, prepare, victim):
     prepare(world)
     world.advance(60)

@@ -87,6 +87,7 @@ def test_version_bump_blocks_new_worker_until_control_plane_is_upgraded() -> Non
     run_until_rolled(simulation, WORKERS)
 
 
+@pytest.mark.thorough
 def test_worker_newer_than_control_plane_is_blocked_by_version_skew_check() -> None:
     simulation = lab()
     simulation.change_pool_spec(WORKERS, version="v1.36.0")

@@ -13,6 +13,7 @@ LATER = int(DEPARTED_AT.timestamp()) + 60
 @pytest.mark.parametrize("tls", [{}, {"clientSecretName": "tls"}], ids=["API", "metrics"])
 @pytest.mark.parametrize("kind", ["LVM", "LVM_THIN"])
 @pytest.mark.parametrize("policy", ["Delete", "Retain"])
+@pytest.mark.thorough
 def test_one_good_copy_elsewhere_is_needed_and_enough(linstor, client, policy, kind, tls):
     linstor.cluster_ref |= tls
     linstor.nodes["a"].policy, linstor.nodes["b"].pools["data"].kind = policy, kind
@@ -45,6 +46,7 @@ def test_new_thin_replica_counts_only_for_a_new_volume(linstor, client, kind, ex
     assert lost(WIPED, client, "a") == expected
 
 
+@pytest.mark.thorough
 def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_one(linstor, client):
     linstor.require_tls()
     linstor.leave("a")
@@ -57,12 +59,14 @@ def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_one(linstor,
     assert lost(WIPED, client, "a") == ["apps/db"]
 
 
+@pytest.mark.thorough
 def test_volume_without_drbd_needs_only_its_own_host(linstor, client):
     linstor.volume("here", "a", drbd=False)
     linstor.volume("there", "c", drbd=False)
     assert lost(WIPED, client, "a") == ["apps/here"]
 
 
+@pytest.mark.thorough
 def test_snapshot_needs_another_working_node(linstor, client):
     linstor.volumes["db"].snapshots = {"safe": ["a", "b"], "last": ["a", "c"]}
     linstor.leave("a")
@@ -79,6 +83,7 @@ def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_pool(linstor
     assert lost(WIPED, client, "a") == ["apps/db"]
 
 
+@pytest.mark.thorough
 def test_thin_replica_from_the_second_of_the_departure_is_new(linstor, client):
     linstor.nodes["b"].pools["data"].kind = "LVM_THIN"
     linstor.volumes["db"].replicas["b"].created = int(DEPARTED_AT.timestamp())

@@ -108,6 +108,7 @@ def test_runs_are_listed_with_who_started_them_and_how_they_ended(on: Type, clus
     assert [found["exit"] for found in json.loads(on("runs", "-o", "json").stdout)] == [0]
 
 
+@pytest.mark.thorough
 def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type, cluster: Cluster) -> None:
     done = run("Succeeded", node("report", "Succeeded", replaced="6"))
     done["metadata"]["labels"]["workflows.argoproj.io/creator-preferred-username"] = "ada"

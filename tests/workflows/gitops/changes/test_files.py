@@ -124,6 +124,7 @@ def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
     assert why(analyze_git_range(str(tmp_path), "HEAD..")) == {}
 
 
+@pytest.mark.thorough
 def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
     committed(written(tmp_path, SETTINGS))
     with pytest.raises(NoPoolsError):

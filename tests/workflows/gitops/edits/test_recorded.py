@@ -53,6 +53,7 @@ def test_plan_agrees_with_the_controllers_on_every_edit(file):
     assert mistakes(recorded(file)) == []
 
 
+@pytest.mark.thorough
 def test_recording_is_of_the_pinned_versions_and_has_every_kind_of_verdict():
     for file in FILES:
         assert lab(file.partition("/")[0])["versions"] == {name: pins()[pin] for name, pin in PROGRAMS.items()}, file

@@ -150,6 +150,7 @@ def test_kuberlr_finds_what_it_has_downloaded_and_has_no_mirror(
 
 
 @pytest.mark.parametrize("text", [f"exec {shutil.which('sleep')} 20", "echo 123456789", "echo hunter2 >&2; exit 1"])
+@pytest.mark.thorough
 def test_time_and_output_are_limited_and_errors_are_not_quoted(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

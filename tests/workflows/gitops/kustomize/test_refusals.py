@@ -99,6 +99,7 @@ def test_build_error_suggests_a_command_to_rebuild_the_kustomization_or_to_edit_
         "configMapGenerator: [{name: argocd-cm, behavior: merge, literals: [a=b]}]",
     ],
 )
+@pytest.mark.thorough
 def test_patch_for_missing_object_is_allowed_if_kustomization_has_remote_resources(patch: str, tmp_path: Path) -> None:
     """The patch target may be in the remote resources.
 

@@ -87,6 +87,7 @@ def test_protect_setting_of_the_live_cluster_takes_precedence_over_the_one_in_gi
         ("homelab-web", 0, True, False),
     ],
 )
+@pytest.mark.thorough
 def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_is_overridden(
     name: str, remaining: int, opened: bool, expected: bool
 ) -> None:

@@ -134,6 +134,7 @@ def test_filter_and_fsmonitor_programs_from_git_config_are_not_run(setting: str,
     assert (tree / "pwned").exists(), "git itself does run it"
 
 
+@pytest.mark.thorough
 def test_verify_does_not_follow_a_git_core_worktree_setting_that_points_outside_the_checkout(tmp_path: Path) -> None:
     """If `verify` honoured `core.worktree=/`, every file on the machine would count as part of the repository."""
     tree = committed(written(tmp_path / "tree", KUSTOMIZED))

@@ -82,6 +82,7 @@ def test_missing_submodule_commit_is_reported_with_fetch_command(opened: Opened,
     assert caught.value.fetch_command == "git -C 'it'\"'\"'s' fetch --all"
 
 
+@pytest.mark.thorough
 def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
     opened: Opened, tree: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -113,6 +114,7 @@ def test_listing_the_git_remote_urls_skips_a_remote_that_has_no_url(opened: Open
         ("origin/main", [], "git fetch origin main:refs/remotes/origin/main"),
     ],
 )
+@pytest.mark.thorough
 def test_missing_commit_is_reported_with_fetch_command(
     opened: Opened, name: str, remotes: list[str], fetch: str, tmp_path: Path
 ) -> None:
@@ -140,6 +142,7 @@ def test_branch_is_compared_with_its_merge_base(opened: Opened, tmp_path: Path) 
     assert known.find_merge_base(alone) == alone
 
 
+@pytest.mark.thorough
 def test_verify_keeps_git_settings_from_environment_variables_when_it_adds_its_own(
     opened: Opened, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -166,6 +169,7 @@ def test_git_failure_is_reported_as_a_one_line_error(tree: Path, monkeypatch: py
         asked.git_output(str(tree), "status")
 
 
+@pytest.mark.thorough
 def test_corrupt_git_object_raises_without_leaking_gits_stderr(
     opened: Opened, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

@@ -54,6 +54,7 @@ def with_argo(site: Site, **argo: object) -> Site:
     return Site.model_validate(site.model_dump(by_alias=True) | {"argo": argo})
 
 
+@pytest.mark.thorough
 def test_report_step_is_never_retried_even_if_argos_workflow_defaults_configure_retries(site: Site) -> None:
     spec, steps = effective(template.build(site))
     retry = steps[spec["onExit"]]["retryStrategy"]

@@ -45,6 +45,7 @@ def test_notifying_steps_mount_notification_secrets_as_optional(template: Any) -
     ("lab/lab", (Notify.SLACK, "lab-slack")),
     ("default/unknown", (Notify.NTFY, "capi-rollout-notify")),
 ])  # fmt: skip
+@pytest.mark.thorough
 def test_run_uses_its_clusters_notification_receiver_and_secret_or_else_the_top_level_ones(
     template: Any, cluster: str, told: tuple[Notify, str]
 ) -> None:

@@ -27,6 +27,7 @@ UNCHECKED = [each | {"checks": []} for each in CLUSTERS]
 
 @pytest.mark.parametrize("more", [{}, {"approval": {"beforeWorkers": True}}, {"clusters": CLUSTERS}])
 @pytest.mark.parametrize("scope", ["control-plane", "workers"])
+@pytest.mark.thorough
 def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_suspended(
     scope: str, more: dict[str, Any]
 ) -> None:

@@ -49,6 +49,7 @@ def built(configured: Site) -> Template:
     return build(configured)
 
 
+@pytest.mark.thorough
 def test_top_level_steps_are_the_same_for_every_configuration(built: Template) -> None:
     assert names(steps(built)) == [*STEPS, "not-terminated"]
 

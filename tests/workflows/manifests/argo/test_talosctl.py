@@ -28,12 +28,14 @@ def sidecars(manifest: dict[str, Any]) -> dict[str, Any]:
     return {each["script"]["command"][-1]: each["sidecars"][0] for each in steps}
 
 
+@pytest.mark.thorough
 def test_the_steps_that_evaluate_preconditions_get_the_sidecar(site: Site) -> None:
     found = sidecars(template.build(changed(site, approval={"beforeWorkers": True})))
     assert set(found) == {"preflight", "control-plane", "workers", "wait", "python"}  # the last is its trial
     assert {each["image"] for each in found.values()} == {f"{IMAGE['name']}:v1.12.6@{IMAGE['digest']}"}
 
 
+@pytest.mark.thorough
 def test_talosctl_sidecar_has_a_restricted_security_context_and_mounts_no_secret(site: Site) -> None:
     sidecar = sidecars(template.build(changed(site)))["workers"]
     assert sidecar["securityContext"] == {

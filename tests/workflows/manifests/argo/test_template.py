@@ -72,6 +72,7 @@ def test_report_summary_is_a_global_workflow_output(template: Template) -> None:
     assert part(template, "report")["outputs"]["parameters"][0]["globalName"] == "summary"
 
 
+@pytest.mark.thorough
 def test_report_artifact_is_exported_only_if_artifacts_are_enabled(site: Site, template: Template) -> None:
     """The artifact is off by default, because without an artifact repository Argo would end every run with Error."""
     assert "artifacts" not in part(template, "report")["outputs"]

@@ -67,6 +67,7 @@ def test_example_has_at_most_700_lines(repository: Path) -> None:
     assert (repository / OVERLAY_ROOT / "argo-workflows" / TEMPLATE_FILE).read_text().count("\n") <= 700
 
 
+@pytest.mark.thorough
 def test_template_of_the_defaults_has_at_most_600_lines(template: dict[str, Any]) -> None:
     assert format_workflow_template(template).count("\n") <= 600
 
@@ -103,6 +104,7 @@ def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
     assert list(commented.values()) == names(everything["spec"]["templates"])
 
 
+@pytest.mark.thorough
 def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, tmp_path: Path) -> None:
     oddities = ("e30=", "parameter-is-required", "`nothing`", "machineconfig patch")
     full, small = ("\n".join(header_comment_lines(each)) for each in (everything, built(tmp_path)))

@@ -136,6 +136,7 @@ def test_working_hook_gets_no_warning(source: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["pool", "machine", "node", "addresses", "old_version", "new_version"])
+@pytest.mark.thorough
 def test_after_rollout_hook_may_not_require_a_value_of_a_machine(name: str, tmp_path: Path) -> None:
     source = code("pass", signature=f"({name})")
     for hook in (MINE, DRAIN | {"inputs": [name]}):
@@ -152,6 +153,7 @@ def test_after_rollout_hook_may_not_require_a_value_of_a_machine(name: str, tmp_
         (NOTIFY | {"container": {"image": "a", "args": ["$(ROLLOUT_NODE)"]}}, ""),
     ],
 )
+@pytest.mark.thorough
 def test_use_of_an_empty_value_warns_unless_the_hook_also_runs_where_it_is_set(
     hook: Any, source: str, tmp_path: Path
 ) -> None:
@@ -160,6 +162,7 @@ def test_use_of_an_empty_value_warns_unless_the_hook_also_runs_where_it_is_set(
 
 
 @pytest.mark.parametrize(("body", "warns"), [("pass", True), ("print(1)", False), ("return ['a']", False)])
+@pytest.mark.thorough
 def test_use_of_prepared_warns_if_the_before_hook_has_no_result(body: str, warns: bool, tmp_path: Path) -> None:
     source = code(body) + "@script()\ndef other(prepared=''): print(prepared)"
     assert bool(said(tmp_path, source, {BEFORE: [MINE], AFTER: [OTHER]})) is warns

@@ -112,6 +112,7 @@ def test_script_decorator_options_and_hook_config_both_appear_in_the_argo_templa
     assert template["inputs"]["parameters"][0] == {"name": "machine"}
 
 
+@pytest.mark.thorough
 def test_deadline_and_retries_from_script_decorator_are_kept_unless_hook_config_overrides_them(tmp_path: Path) -> None:
     code = "@script(active_deadline_seconds=77, retry_strategy=RetryStrategy(limit=7))\ndef hook(): pass"
     own, overridden = mine(tmp_path, code), mine(tmp_path, code, timeout="10m", retries=2)
@@ -119,6 +120,7 @@ def test_deadline_and_retries_from_script_decorator_are_kept_unless_hook_config_
     assert (overridden["activeDeadlineSeconds"], overridden["retryStrategy"]["limit"]) == (600, "2")
 
 
+@pytest.mark.thorough
 def test_hera_global_config_is_isolated_between_caller_and_hook_file(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -198,6 +200,7 @@ def test_hook_function_may_have_parameters_that_are_annotated_as_str_or_have_def
     assert mine(tmp_path, code)
 
 
+@pytest.mark.thorough
 def test_hook_function_may_declare_a_parameter_in_any_hook_phase_if_it_has_a_default(tmp_path: Path) -> None:
     code = "@script()\ndef hook(prepared='', outcome=None, **values): pass"
     assert by_name(written(tmp_path, {phase.value: [MINE] for phase in Phase}, code))
@@ -241,6 +244,7 @@ def test_container_hook_gets_every_value_as_environment_variable(tmp_path: Path)
     assert {"name": "channel", "value": "ops"} in found["before-machine"]["steps"][0][0]["arguments"]["parameters"]
 
 
+@pytest.mark.thorough
 def test_workflow_defaults_use_the_hook_service_account_and_the_longest_template_ref_hook_timeout(
     tmp_path: Path,
 ) -> None:
@@ -289,6 +293,7 @@ def test_hera_workflow_template_with_hooks_equals_built_manifest(tmp_path: Path)
     assert hera_workflow_template(site).to_dict() == build(site)
 
 
+@pytest.mark.thorough
 def test_only_log_in_message_lets_the_log_of_a_hook_into_the_message_of_its_argo_node(tmp_path: Path) -> None:
     assert "terminationMessagePolicy" not in mine(tmp_path, PLAIN)["script"]
     assert mine(tmp_path, PLAIN, logInMessage=True)["script"]["terminationMessagePolicy"] == "FallbackToLogsOnError"

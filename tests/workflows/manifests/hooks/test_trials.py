@@ -37,6 +37,7 @@ def methods(template: Any) -> dict[str, TrialMethod]:
     return {trial.title.split()[-1]: trial.method for trial in parse_trials(inputs["trials"])}
 
 
+@pytest.mark.thorough
 def test_drill_has_no_code_of_a_hook_that_has_not_opted_in(tmp_path: Path) -> None:
     template = drill_of(site_with(tmp_path, {"afterRollout": EVERY}))
     assert methods(template) == METHODS

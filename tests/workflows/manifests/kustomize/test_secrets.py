@@ -45,6 +45,7 @@ def test_build_without_age_key_fails_and_names_the_file(repository: Encrypted, k
     assert FILE in done.stderr
 
 
+@pytest.mark.thorough
 def test_kustomize_build_of_an_overlay_with_encrypted_secrets_fails_without_the_plugin_flags(
     repository: Encrypted, kustomize: str
 ) -> None:

@@ -113,6 +113,7 @@ def test_a_token_file_may_end_with_a_newline(tmp_path: Path) -> None:
     assert connect(str(file), None, {}, NOWHERE).get_auth_header() == "Bearer from-a-file"
 
 
+@pytest.mark.thorough
 def test_pod_uses_kubeconfig_only_if_requested_or_service_account_is_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

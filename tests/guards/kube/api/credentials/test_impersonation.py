@@ -48,6 +48,7 @@ def test_each_impersonation_value_is_sent_as_separate_header(tmp_path: Path, ser
     ]
 
 
+@pytest.mark.thorough
 def test_impersonation_setting_comes_from_the_first_of_several_kubeconfig_files(tmp_path: Path) -> None:
     viewer: dict[str, Any] = {"as": "viewer"}
     limited, real = kubeconfig(tmp_path / "1", "a", "a", **viewer), kubeconfig(tmp_path / "2", "a", "a")

@@ -24,6 +24,7 @@ def said(path: Path | str, context: str | None = None) -> str:
     return str(caught.value).removeprefix(f"{path}: ")
 
 
+@pytest.mark.thorough
 def test_current_context_of_the_first_kubeconfig_file_overrules_those_of_later_files(
     tmp_path: Path,
 ) -> None:

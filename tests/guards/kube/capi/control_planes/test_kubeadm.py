@@ -155,6 +155,7 @@ def test_broken_machine_gets_the_first_permit_only_if_all_other_etcd_members_are
 
 
 @pytest.mark.usefixtures("watched_failures")
+@pytest.mark.thorough
 def test_new_machine_that_never_joined_may_be_removed_only_if_it_has_the_delete_machine_annotation(
     lab: Kubeadm,
 ) -> None:
@@ -200,6 +201,7 @@ def test_deletion_without_a_permit_is_flagged_unless_kubeadm_control_plane_remed
     assert find_unpermitted_removals(lab.poll().snapshot) == []
 
 
+@pytest.mark.thorough
 def test_no_worker_permit_when_version_skew_prevents_replacement(lab: Kubeadm) -> None:
     lab.roll_workers(OLD)
     lab.set_control_plane_version(NEW)
