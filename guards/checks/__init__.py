@@ -1,7 +1,7 @@
 """Evaluate the health checks under `checks` in rollout.yaml, by querying clusters and Prometheus (docs/checks.md).
 
 Start with `evaluator`, which passes a check to `objects`, `prometheus` or `linstor`. `monitor` repeats that in the
-background, and `guards.core.gate.conditions.checks` decides whether the results block a machine's removal.
+background, and `guards.core.gate.replacements.checks` decides whether the results block a machine's removal.
 
 - `expression` has the CEL of an object check, and explains why it is false.
 - `outcome` has the limits of one evaluation.

@@ -32,13 +32,13 @@ def mounted_secret_reader(folder: Path) -> SecretReader:
 
 
 def bearer_authorization(token: str, origin: str) -> Callable[[], str | None]:
-    """Return an `Endpoint.authorization` that sends this token, or no header if the token is empty."""
+    """Return an `Endpoint.get_auth_header` that sends this token, or no header if the token is empty."""
     header = validate_authorization(f"Bearer {token.strip()}", origin) if token else None
     return lambda: header
 
 
 def basic_authorization(username: bytes, password: bytes, origin: str) -> Callable[[], str | None]:
-    """Return an `Endpoint.authorization` for HTTP basic authentication.
+    """Return an `Endpoint.get_auth_header` for HTTP basic authentication.
 
     Raises UnusableCredential if the login is invalid.
     """

@@ -47,7 +47,7 @@ def evaluate(check: PrometheusCheck, read_secret: SecretReader, folder: Path) ->
 
     outcome = evaluate_response(response, check.url)
     message = outcome.message
-    for secret in secret_strings:
+    for secret in secret_strings:  # a server may quote a credential in its answer
         if secret:
             message = message.replace(secret, "(credential)")
     return replace(outcome, message=message)

@@ -6,4 +6,7 @@ outcome of a run.
 
 The other modules are the data that the rules share. The RolloutPermit stores `permits` and `replacements`. The Lease
 stores `lease_state`, `request_record` and the `checkpoint` of the run state. `history` has the run events.
+`rounds` has the state of the rounds, and estimates how much each machine adds to the Workflow's size.
+
+`poll` also decides whether a machine is available, and when its in-place update is over.
 """

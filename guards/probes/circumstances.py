@@ -88,6 +88,8 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
 
     for host in hosts.values():
         consumer = get_dict(host, "spec", "consumerRef")
-        if get_str(consumer, "kind") == "Metal3Machine" and get_str(consumer, "name") == name:
+        consumer_kind = get_str(consumer, "kind")
+        consumer_name = get_str(consumer, "name")
+        if consumer_kind == "Metal3Machine" and consumer_name == name:
             modes.add(get_str(host, "spec", _MODE_FIELD) or _DEFAULT_MODE)
     return modes

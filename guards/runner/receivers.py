@@ -15,7 +15,7 @@ To add a receiver:
 1. Add a member to `Notify` in guards/parameters.py, and its function to `REQUEST_BUILDERS`.
 2. Name it in the lists that are kept by hand: in workflows/site/sections/installation.py, workflows/init/text.py,
    rollout.yaml and docs/alerts.md. Then run scripts/fix for the schema and docs/configuration.md.
-3. Give it a URL in `URLS` of tests/guards/runner/notify/test_receivers.py, and write its golden file with REWRITE=1.
+3. Add it to `URLS` in tests/guards/runner/notify/test_receivers.py, and run that test with UPDATE_GOLDEN=1.
 """
 
 import base64

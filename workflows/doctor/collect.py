@@ -61,7 +61,7 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
         facts,
         missing_permissions=permissions,
         cluster_access=access.review_access(client, site),
-        volume_surveys=_survey_volumes(client, site),
+        volume_surveys=_survey_clusters(client, site),
         undrained_workloads=_survey_control_planes(client, facts),
         health_check_results=_try_health_checks(client, site),
         gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),
@@ -215,7 +215,7 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     return PolicyProblem("no admission policy rejected the probe")
 
 
-def _survey_volumes(client: Client, site: Site) -> dict[str, VolumeSurvey | str]:
+def _survey_clusters(client: Client, site: Site) -> dict[str, VolumeSurvey | str]:
     """Return the result or the error for each cluster whose runs read its volumes, by NAMESPACE/NAME."""
     clusters = site.enforced if site.preconditions.local_volumes else ()
     secrets = make_secret_reader(client, site.argo.namespace)

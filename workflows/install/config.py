@@ -113,7 +113,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
 
 def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     """Yield how the file conflicts with the flags or this release, as the text that follows its path in an error."""
-    yield from _find_image_conflicts(site, flags)
+    yield from _find_image_and_pull_secret_conflicts(site, flags)
 
     cluster_names = []
     for cluster in site.clusters:
@@ -129,7 +129,7 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
 
 
-def _find_image_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
+def _find_image_and_pull_secret_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     released_image = image.read_released_image()
     if flags.image:
         if flags.image.reference != site.image.reference:

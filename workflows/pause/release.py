@@ -158,7 +158,8 @@ def _release_warnings(poll: Poll, released_pools: Sequence[Pool]) -> Iterator[st
     for machine in snapshot.machines:
         if machine.deleting_since is None and not is_ready(machine):
             unready_names.append(machine.name)
-    if unready_names and (not are_all_pools_gated(snapshot) or active_overrides(snapshot)):
+    may_remove_without_permit = not are_all_pools_gated(snapshot) or active_overrides(snapshot)
+    if unready_names and may_remove_without_permit:
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(unready_names)}"
 
     if parallel_pools := find_parallel_pools(poll, released_pools):

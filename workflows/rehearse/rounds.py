@@ -1,7 +1,7 @@
 """Argo's part in the rounds of a simulated run: it starts their pods and hooks, and records them as nodes.
 
 A round shows one machine's replacement. It runs the before hooks, a pod for the stage REPLACE, the after hooks, and a
-pod for the stage AVAILABLE. The pods run the production code, in the order of the templates in `manifests.rounds`.
+pod for the stage AVAILABLE. The pods run the production code, in the order that `manifests.argo.rounds` defines.
 
 A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. That
 step watches the whole rollout and writes its progress to a Lease. The parameter `step` is its node.

@@ -35,8 +35,8 @@ TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "
 MAX_MESSAGE_CHARS = 2_000
 _MAX_DELAY_REASON_CHARS = 300
 _MAX_TABLE_REASON_CHARS = 50
-_REMEDIATION_RULE = "act"  # reports a reboot or a deletion by the run
-NOTABLE_RULES = (_REMEDIATION_RULE, "G4", "G6")
+REMEDIATION_RULE = "act"  # reports a reboot or a deletion by the run
+NOTABLE_RULES = (REMEDIATION_RULE, "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
 
 They report a remediation, an unreliable view of the cluster, and a machine that belongs to no pool.
@@ -167,7 +167,7 @@ def select_notices(report: Report) -> list[Mark]:
     cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
     notices = []
     for event in select_events(report):
-        if event.rule == _REMEDIATION_RULE:
+        if event.rule == REMEDIATION_RULE:
             notices.append(event)
         elif event.rule not in cited_rules and _is_notable(event.rule):
             cited_rules.add(event.rule)

@@ -1,11 +1,7 @@
 """The config file `rollout.yaml`: its model, and loading it. Start with `keys` for the keys, and `model` for `load`.
 
-To add a key that reaches the gate, that is, the steps that grant permits:
-
-1. Declare it in `keys`, or in `sections/` for a cluster or a pool. If it needs enforce mode, say so in `unusable_keys`.
-2. Turn it into a run parameter in `cluster_parameters`, and declare that in `guards/parameters.py`. The steps never
-   read this file. The admission policy reads the RolloutPermit instead, which gets its settings from `strict`.
-3. See whether `plan`, `rehearse`, `simulate` and `exporter/setting_notes.py` must know it, and run `scripts/fix`.
+To add a key, follow "Adding a config key" in docs/design/architecture.md. The admission policy reads neither the config
+file nor the run parameters. It reads the RolloutPermit, which gets its settings from `strict`.
 
 The modules `*_levels` combine what the top level, a cluster and a pool say about checks, hooks and storage.
 """

@@ -108,7 +108,7 @@ def has_failed_permanently(step: StepResult) -> bool:
     if get_str(step.argo_node, "phase") != "Failed":  # an attempt that ends as Error is always retried
         return False
 
-    exit_code = get_str(step.argo_node, "outputs", "exitCode") or "-1"
+    exit_code = get_str(step.argo_node, "outputs", "exitCode") or "-1"  # Argo's value for none
     retried_codes = [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
     return exit_code not in retried_codes
 

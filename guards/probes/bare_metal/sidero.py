@@ -202,9 +202,7 @@ def _match_servers(spec: Object, servers: Mapping[str, Server], classes: _ClassM
     """
     pinned_server = printable(get_str(spec, "serverRef", "name"), _MAX_NAME_CHARS)
     class_name = printable(get_str(spec, "serverClassRef", "name"), _MAX_NAME_CHARS)
-    members = classes.get(class_name, frozenset())
-    if pinned_server:
-        members = frozenset({pinned_server})
+    members = frozenset({pinned_server}) if pinned_server else classes.get(class_name, frozenset())
     if members is None:
         cause = f"ServerClass {class_name} has no status yet; check that Sidero's controller is running"
         return TemplateMatch(match_error=cause)

@@ -6,7 +6,8 @@ these stages:
 
 1. The controller starts to remove the machine (`removal_started_at`).
 2. The old Machine no longer exists (`gone_at`).
-3. A successor takes its place and becomes available (`available_at`).
+3. A successor takes its place and becomes available (`available_at`), as `machines.tracking` records it. A worker may
+   first have to wait for the control plane's new version. A successor that this run retries keeps the record open.
 4. The `afterMachine` hooks succeed. They can start as soon as the new Node is Ready.
 5. The soak time ends and the health checks pass. The data now counts as safe.
 6. With `preconditions.workloads`, the old Node's workloads work again.

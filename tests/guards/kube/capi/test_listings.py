@@ -25,7 +25,7 @@ def name(item: Object, version: str) -> str:
 
 
 def keyed(item: Object, version: str) -> tuple[str, str]:
-    """Return the (key, value) pair that `ObjectCache.named` expects for an object."""
+    """Return the (key, value) pair that `ObjectCache.list_or_fetch` expects for an object."""
     return name(item, version), version
 
 

@@ -1,4 +1,4 @@
-"""The request for each kind of message and receiver, compared with golden/. `REWRITE=1` regenerates those files."""
+"""The request for each kind of message and receiver, compared with golden/. `UPDATE_GOLDEN=1` rewrites them."""
 
 import base64
 import hashlib
@@ -48,7 +48,7 @@ def test_notification_requests_for_each_receiver_match_the_golden_file(receiver:
     sent = [asdict(build_request(receiver, URLS[receiver], "", message)) for message in messages()]
     text = json.dumps(sent, indent=2, ensure_ascii=False) + "\n"
     golden = GOLDEN / f"{receiver}.json"
-    if os.environ.get("REWRITE"):
+    if os.environ.get("UPDATE_GOLDEN"):
         golden.write_text(text)
     assert text == golden.read_text()
 

@@ -1,4 +1,4 @@
-"""Edge cases of Kubernetes' version skew policy. test_preconditions.py covers what the gate permits."""
+"""Edge cases of Kubernetes' version skew policy. ../conditions/test_preconditions.py covers what the gate permits."""
 
 import pytest
 
