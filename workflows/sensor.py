@@ -49,7 +49,7 @@ local function cluster(metadata)
 end
 """
 
-NEW_GENERATION_FILTER = """\
+_NEW_GENERATION_FILTER = """\
 local new = event.body.metadata
 if new.deletionTimestamp ~= nil then return false end
 if not cluster(new) then return false end
@@ -76,7 +76,7 @@ WORKFLOW_NAME_TEMPLATE = (
 Without `int64`, Go would print a large generation as 1.234567e+06.
 """
 
-ARGUMENT_EVENT_PATHS = {
+_ARGUMENT_EVENT_PATHS = {
     "clusterName": "body.metadata.labels." + CLUSTER_LABEL.replace(".", r"\."),
     "clusterNamespace": "body.metadata.namespace",
     "tcpGeneration": "body.metadata.generation",
@@ -92,7 +92,7 @@ _CLUSTER_FROM_OWNER = (
 `_CLUSTER_FROM_LABEL` reads the name from the cluster-name label instead.
 """
 
-PLACEHOLDER_VALUE = "set-by-the-sensor"
+_PLACEHOLDER_VALUE = "set-by-the-sensor"
 """The value of those fields of the Sensor's Workflow that a trigger parameter overwrites."""
 
 _WatchedEvents = dict[str, tuple[str, Adapter]]
@@ -248,7 +248,7 @@ def _build_dependency(
     """Return the Sensor's subscription to one event. Its filter drops the clusters in `skipped_clusters`."""
     skip_statements = "".join(_skip_statement(adapter, name) for name in skipped_clusters)
     cluster_function = _LUA_HAS_CLUSTER_LABEL if adapter.labelled else _LUA_HAS_CLUSTER_OWNER
-    filters = events.Filters(script=cluster_function + skip_statements + NEW_GENERATION_FILTER)
+    filters = events.Filters(script=cluster_function + skip_statements + _NEW_GENERATION_FILTER)
     return events.Dependency(name=event_name, event_source_name=source, event_name=event_name, filters=filters)
 
 
@@ -264,8 +264,8 @@ def _skip_statement(adapter: Adapter, cluster: str) -> str:
 
 
 def _build_trigger(site: Site, event_name: str, adapter: Adapter) -> events.Trigger:
-    arguments = dict.fromkeys(TRIGGER_ARGUMENTS, PLACEHOLDER_VALUE)
-    run = build_triggered_run(PLACEHOLDER_VALUE, site.argo.namespace, arguments, site.argo.instance_id)
+    arguments = dict.fromkeys(TRIGGER_ARGUMENTS, _PLACEHOLDER_VALUE)
+    run = build_triggered_run(_PLACEHOLDER_VALUE, site.argo.namespace, arguments, site.argo.instance_id)
     return events.Trigger(
         retry_strategy=events.RetryStrategy(steps=3, duration="2s", factor=2),
         template=events.TriggerTemplate(
@@ -297,7 +297,7 @@ def _trigger_parameters(event_name: str, adapter: Adapter) -> list[events.Trigge
         if argument == "clusterName" and not adapter.labelled:
             source = events.ParameterSource(dependency_name=event_name, data_template=_CLUSTER_FROM_OWNER)
         else:
-            source = events.ParameterSource(dependency_name=event_name, data_key=ARGUMENT_EVENT_PATHS[argument])
+            source = events.ParameterSource(dependency_name=event_name, data_key=_ARGUMENT_EVENT_PATHS[argument])
         parameters.append(events.TriggerParameter(src=source, dest=f"spec.arguments.parameters.{index}.value"))
     return parameters
 

@@ -50,27 +50,27 @@ from workflows.manifests.metadata import DRILL_ACCOUNT, PART_OF_LABELS, RUNNER_A
 from workflows.site import Site
 from workflows.site.model import as_exportable_site
 
-DRILL_RETENTION = timedelta(days=1)
-DRILL_OVERHEAD_SECONDS = 15 * 60
+_DRILL_RETENTION = timedelta(days=1)
+_DRILL_OVERHEAD_SECONDS = 15 * 60
 """The part of a drill's deadline that is for everything but its trials."""
 
-CLUSTER_NAME_TAG = "{{workflow.parameters.clusterName}}"
-CLUSTER_NAMESPACE_TAG = "{{workflow.parameters.clusterNamespace}}"
-SCOPE_TAG = "{{workflow.parameters.scope}}"
-MUTEX_NAME = f"{CLUSTER_NAMESPACE_TAG}/{CLUSTER_NAME_TAG}"
+_CLUSTER_NAME_TAG = "{{workflow.parameters.clusterName}}"
+_CLUSTER_NAMESPACE_TAG = "{{workflow.parameters.clusterNamespace}}"
+_SCOPE_TAG = "{{workflow.parameters.scope}}"
+_MUTEX_NAME = f"{_CLUSTER_NAMESPACE_TAG}/{_CLUSTER_NAME_TAG}"
 
 # The `when` conditions of the steps. Argo pastes parameters into them as text, so each needs quotes: without them,
 # `control-plane` would be read as a subtraction.
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait forever.
-PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
-HOOKS_TO_TRY = step_output("preflight", CALL_PARAMETER)
-HAS_HOOKS_TO_TRY = expression_tag(f"({HOOKS_TO_TRY}) != ''")
-SIDECAR_PASSED = not_failed_condition(SIDECAR_TRIAL)
-TRIALS_PASSED = not_failed_condition(TRIALS_TEMPLATE)
-CONTROL_PLANE_IN_SCOPE = f"'{SCOPE_TAG}' != '{Scope.WORKERS}'"
-WORKERS_IN_SCOPE = f"'{SCOPE_TAG}' != '{Scope.CONTROL_PLANE}'"
-CONTROL_PLANE_DONE = not_failed_condition(Scope.CONTROL_PLANE)
-STILL_ROLLING = expression_tag(f"({step_output(Scope.CONTROL_PLANE, DECISION_OUTPUT)}) in ['', 'roll']")
+_PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
+_HOOKS_TO_TRY = step_output("preflight", CALL_PARAMETER)
+_HAS_HOOKS_TO_TRY = expression_tag(f"({_HOOKS_TO_TRY}) != ''")
+_SIDECAR_PASSED = not_failed_condition(SIDECAR_TRIAL)
+_TRIALS_PASSED = not_failed_condition(TRIALS_TEMPLATE)
+_CONTROL_PLANE_IN_SCOPE = f"'{_SCOPE_TAG}' != '{Scope.WORKERS}'"
+_WORKERS_IN_SCOPE = f"'{_SCOPE_TAG}' != '{Scope.CONTROL_PLANE}'"
+_CONTROL_PLANE_DONE = not_failed_condition(Scope.CONTROL_PLANE)
+_STILL_ROLLING = expression_tag(f"({step_output(Scope.CONTROL_PLANE, DECISION_OUTPUT)}) in ['', 'roll']")
 """False if the control plane's step waited and then ended the run, for example because a newer run superseded it."""
 
 
@@ -98,10 +98,12 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         # The parameters, such as clusterName and scope: guards.parameters.USER_PARAMETER_SPECS
         arguments=build_run_arguments(site),
         # The mutex: one run per cluster at a time. Further runs queue.
-        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=MUTEX_NAME)]),
+        synchronization=models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=_MUTEX_NAME)]),
         hooks=ending.lifecycle_hooks(site),
         active_deadline_seconds=int(deadline.total_seconds()),
-        workflow_metadata=models.WorkflowMetadata(**run_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG, SCOPE_TAG)),
+        workflow_metadata=models.WorkflowMetadata(
+            **run_metadata(_CLUSTER_NAME_TAG, _CLUSTER_NAMESPACE_TAG, _SCOPE_TAG)
+        ),
         # `assemble_manifest` copies this account to each of our steps. If there are hooks, it then puts their
         # weaker account here, so that a referenced template inherits no right to write permits.
         service_account_name=RUNNER_ACCOUNT,
@@ -127,7 +129,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
             Step(
                 name="preflight",
                 template=preflight,
-                when=SIDECAR_PASSED if has_sidecar else None,
+                when=_SIDECAR_PASSED if has_sidecar else None,
                 continue_on=CONTINUE_ON_FAILURE,
             )
 
@@ -136,17 +138,17 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 Step(
                     name=TRIALS_TEMPLATE,
                     template=TRIALS_TEMPLATE,
-                    arguments={CALL_PARAMETER: expression_tag(HOOKS_TO_TRY)},
-                    when=all_of(PREFLIGHT_SAYS_ROLL, HAS_HOOKS_TO_TRY),
+                    arguments={CALL_PARAMETER: expression_tag(_HOOKS_TO_TRY)},
+                    when=all_of(_PREFLIGHT_SAYS_ROLL, _HAS_HOOKS_TO_TRY),
                     continue_on=CONTINUE_ON_FAILURE,
                 )
 
-            may_roll = PREFLIGHT_SAYS_ROLL
+            may_roll = _PREFLIGHT_SAYS_ROLL
             if tries_hooks:
-                may_roll = all_of(may_roll, TRIALS_PASSED)
-            may_roll_workers = all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE)
+                may_roll = all_of(may_roll, _TRIALS_PASSED)
+            may_roll_workers = all_of(may_roll, _WORKERS_IN_SCOPE, _CONTROL_PLANE_DONE)
             if may_suspend_or_queue:
-                may_roll_workers = all_of(may_roll_workers, STILL_ROLLING)
+                may_roll_workers = all_of(may_roll_workers, _STILL_ROLLING)
 
             # Preflight reports whether this run is in enforce mode (1) or watch mode (0). A scope's template restarts
             # after a wait, such as for an approval, and RESTARTED_INPUT tells it that this is its first start.
@@ -160,7 +162,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 name="control-plane",
                 template=control_plane,
                 arguments=scope_arguments,
-                when=all_of(may_roll, CONTROL_PLANE_IN_SCOPE),
+                when=all_of(may_roll, _CONTROL_PLANE_IN_SCOPE),
                 continue_on=CONTINUE_ON_FAILURE,
             )
 
@@ -211,8 +213,8 @@ def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest
         annotations=ui_annotations.DRILL_ANNOTATIONS,
         entrypoint="all",
         arguments=build_run_arguments(site),
-        active_deadline_seconds=trial_seconds + DRILL_OVERHEAD_SECONDS,
-        workflow_metadata=models.WorkflowMetadata(**drill_metadata(CLUSTER_NAME_TAG, CLUSTER_NAMESPACE_TAG)),
+        active_deadline_seconds=trial_seconds + _DRILL_OVERHEAD_SECONDS,
+        workflow_metadata=models.WorkflowMetadata(**drill_metadata(_CLUSTER_NAME_TAG, _CLUSTER_NAMESPACE_TAG)),
         service_account_name=DRILL_ACCOUNT,
         **steps.shared_pod_settings(site),
     ) as template:
@@ -235,5 +237,5 @@ def build_drill_template(site: Site, hook_templates: list[Manifest]) -> Manifest
             )
 
     return assemble_manifest(
-        site, template, retention=DRILL_RETENTION, extra_templates=trial_templates, spec_overrides={}
+        site, template, retention=_DRILL_RETENTION, extra_templates=trial_templates, spec_overrides={}
     )

@@ -27,7 +27,7 @@ from guards.kube.ports import Clock, Object
 from guards.shared.messages.text import printable
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 
-DEFAULT_LEASE_SECONDS = 40  # the kubelet's default `nodeLeaseDurationSeconds`
+_DEFAULT_LEASE_SECONDS = 40  # the kubelet's default `nodeLeaseDurationSeconds`
 LEASE_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
 """The exceptions that `list_leases` is expected to raise. Any other exception is a bug."""
 
@@ -56,7 +56,7 @@ def parse_node_lease(lease: Object, server_time: datetime) -> NodeLease:
     return NodeLease(
         node_name=require_str(lease, "metadata", "name"),
         raw_renew_time=get_str(lease, "spec", "renewTime"),
-        duration=timedelta(seconds=get_int(lease, "spec", "leaseDurationSeconds") or DEFAULT_LEASE_SECONDS),
+        duration=timedelta(seconds=get_int(lease, "spec", "leaseDurationSeconds") or _DEFAULT_LEASE_SECONDS),
         age=server_time - written_at if written_at else None,
     )
 

@@ -27,7 +27,7 @@ from guards.shared.naming import talosconfig_key
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 
 _CORE_GROUP = ""
-FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
+_FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 """The cluster-wide permissions that are probed to reject a kubeconfig that is not read-only."""
 
 _SUPPORTED_KEYS = {
@@ -101,7 +101,7 @@ def require_read_only(client: Client, origin: str) -> None:
 
     This catches a copy of an admin kubeconfig, whatever its Secret is called.
     """
-    for verb, resource in FORBIDDEN_PERMISSIONS:
+    for verb, resource in _FORBIDDEN_PERMISSIONS:
         if client.allowed(verb, _CORE_GROUP, resource, CLUSTER_WIDE):
             raise UnusableCredential(
                 f"{origin} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores"

@@ -23,7 +23,7 @@ from guards.core.observations import LifecycleStage
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 
-MAX_RESTART_GAP = timedelta(minutes=5)
+_MAX_RESTART_GAP = timedelta(minutes=5)
 """The most time that a pod restart can add to a run's timers.
 
 The restart is measured from the old pod's last Lease renewal to the new pod's first poll.
@@ -33,7 +33,7 @@ CLOCK_TOLERANCE = timedelta(seconds=30)
 
 If the last Lease renewal is further in the future than this, the two clocks are assumed to disagree.
 """
-OPEN_ENDED_SUSPENSION = timedelta(days=14)
+_OPEN_ENDED_SUSPENSION = timedelta(days=14)
 """How long the CapiRolloutHeld alert treats a run as active while the run is suspended, waiting for an operator.
 
 Such a suspension has no end time, so this length is assumed.
@@ -52,7 +52,7 @@ def state_for_suspension(run_state: RunState, wait: Wait, now: datetime) -> RunS
     """
     resumes_at = wait.until
     if resumes_at is None:
-        resumes_at = now + OPEN_ENDED_SUSPENSION
+        resumes_at = now + _OPEN_ENDED_SUSPENSION
     kept_state = _keep_whole_run_fields(run_state)
     return replace(kept_state, suspension_count=run_state.suspension_count + 1, suspended_until=resumes_at)
 
@@ -96,7 +96,7 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
     """Return the saved run state for a new pod, with its timers corrected for the gap since the last Lease renewal.
 
     A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
-    it counts as between zero and `MAX_RESTART_GAP`. Such a gap also resets the measured ages of objects, and how long
+    it counts as between zero and `_MAX_RESTART_GAP`. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
 
     For example, after a gap of an hour, the timestamps move 55 minutes forward, so each timer advances by 5 minutes.
@@ -105,12 +105,12 @@ def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) 
         return replace(run_state, suspended_until=None)
 
     gap = now - renewed_at
-    capped_gap = min(max(gap, timedelta(0)), MAX_RESTART_GAP)
+    capped_gap = min(max(gap, timedelta(0)), _MAX_RESTART_GAP)
     if gap == capped_gap:
         return run_state
 
     shifted = _shift_pod_times(run_state, gap - capped_gap)
-    may_have_jumped = gap > MAX_RESTART_GAP or gap < -CLOCK_TOLERANCE
+    may_have_jumped = gap > _MAX_RESTART_GAP or gap < -CLOCK_TOLERANCE
     if may_have_jumped:
         return replace(shifted, last_clock_jump_at=now, talos_unreachable_since={})
     return shifted

@@ -17,8 +17,8 @@ MAX_READ_GAP = 2 * LEASE_READ_TIMEOUT + LEASE_READ_INTERVAL + timedelta(seconds=
 
 If a Lease changes during a longer gap, the renewal may be old, so it does not count as a heartbeat.
 """
-OVERDUE_FRACTION = 0.3  # of `leaseDurationSeconds`; a kubelet renews after 0.25 to 0.26
-SKEW_TOLERANCE = timedelta(seconds=8)
+_OVERDUE_FRACTION = 0.3  # of `leaseDurationSeconds`; a kubelet renews after 0.25 to 0.26
+_SKEW_TOLERANCE = timedelta(seconds=8)
 """The difference between the API servers' clocks that an estimate from a single read tolerates."""
 
 
@@ -71,7 +71,7 @@ class Heartbeats:
         if renewal is None:
             return HeartbeatStatus.MISSING
         unchanged_for = self.read_at - renewal.seen_at
-        if unchanged_for > renewal.lease.duration * OVERDUE_FRACTION:
+        if unchanged_for > renewal.lease.duration * _OVERDUE_FRACTION:
             return HeartbeatStatus.STALE
         return HeartbeatStatus.FRESH if renewal.witnessed else HeartbeatStatus.AWAITED
 
@@ -100,7 +100,7 @@ def estimate_heartbeats(leases: Iterable[NodeLease], now: datetime) -> Heartbeat
     beats = {}
     for lease in leases:
         # Date the renewal later by the tolerance, so that a small clock difference cannot make it look overdue.
-        seen_at = now + SKEW_TOLERANCE
+        seen_at = now + _SKEW_TOLERANCE
         if lease.age is not None:
             seen_at -= lease.age
         beats[lease.node_name] = LeaseRenewal(lease, seen_at=seen_at, witnessed=lease.age is not None)

@@ -26,7 +26,7 @@ from guards.shared.stored import stored_as
 MAX_REFUSED_REBOOTS = 3  # after that many, a run gives up on a machine
 REBOOT_RETRY_DELAY = timedelta(minutes=10)  # after Talos has refused a reboot; no other action is retried
 
-BUDGET_PERIOD = timedelta(hours=24)  # a reboot or delete counts against `maxRemediations` for at least this long
+_BUDGET_PERIOD = timedelta(hours=24)  # a reboot or delete counts against `maxRemediations` for at least this long
 
 # The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
 MAX_SENTENCE_BYTES = 4_000
@@ -60,7 +60,7 @@ class ActionState(StrEnum):
     """The machine or the API server definitely refused the call, so nothing was done."""
 
 
-UNCONFIRMED_STATES = (ActionState.INTENDED, ActionState.SENT, ActionState.UNKNOWN)
+_UNCONFIRMED_STATES = (ActionState.INTENDED, ActionState.SENT, ActionState.UNKNOWN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +80,7 @@ class RemediationRecord:
 
     @property
     def is_unconfirmed(self) -> bool:
-        return self.state in UNCONFIRMED_STATES
+        return self.state in _UNCONFIRMED_STATES
 
     @property
     def is_refused_reboot(self) -> bool:
@@ -219,7 +219,7 @@ def prune_remediations(lease_state: LeaseState, snapshot: Snapshot, gone: Collec
     the UIDs of machines that were absent in several polls in a row. One absence is not enough, because it may only mean
     that a label was edited.
     """
-    period_start = snapshot.taken_at - BUDGET_PERIOD
+    period_start = snapshot.taken_at - _BUDGET_PERIOD
     budgeted = find_budgeted_remediations(lease_state, snapshot)
 
     kept = []
@@ -261,7 +261,7 @@ def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> t
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
     current_generations = pool_generations(snapshot)
-    period_start = snapshot.taken_at - BUDGET_PERIOD
+    period_start = snapshot.taken_at - _BUDGET_PERIOD
 
     budgeted = []
     for record in lease_state.remediations:

@@ -20,7 +20,7 @@ UPDATE_SETTLE_TIME = timedelta(seconds=90)
 
 The reboot that it causes may show only later.
 """
-KUBELET_VERSION_TIMEOUT = timedelta(days=1)
+_KUBELET_VERSION_TIMEOUT = timedelta(days=1)
 """The longest wait for a machine's kubelet to report its new version after an in-place update.
 
 During the wait, the machine counts as still updating. The wait is limited because a Talos patch can pin the kubelet to
@@ -277,7 +277,7 @@ def is_settling_after_update(machine: Machine, poll: Poll) -> bool:
     update_ended_at = update_end_time(machine)
     if update_ended_at is None:
         return False
-    if machine.outdated_kubelet_version and timestamp_age(update_ended_at, poll) < KUBELET_VERSION_TIMEOUT:
+    if machine.outdated_kubelet_version and timestamp_age(update_ended_at, poll) < _KUBELET_VERSION_TIMEOUT:
         return True
 
     last_change_at = update_ended_at

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 CHECK_INTERVAL = timedelta(seconds=5)  # the pause between two evaluations of the same health check
-MAX_CHECK_AGE = timedelta(seconds=30)
+_MAX_CHECK_AGE = timedelta(seconds=30)
 """How long a health check's result stays valid, counted from the start of its evaluation.
 
 This covers two evaluations that both time out, the pause between them, and a margin.
@@ -42,7 +42,7 @@ class CheckReading:
     is_failed_read: bool = False  # the check's source could not be queried
 
     def is_fresh(self, now: datetime) -> bool:
-        return now - self.started_at <= MAX_CHECK_AGE
+        return now - self.started_at <= _MAX_CHECK_AGE
 
 
 def merge_check_reading(

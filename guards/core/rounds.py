@@ -22,9 +22,9 @@ from guards.shared.messages.remedies import Remedy
 from guards.shared.storage import parse_storage
 from guards.shared.stored import stored_as
 
-MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
+_MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
 """How long a machine may be held after its `beforeMachine` hooks before they must run again."""
-MAX_HOOK_REPEATS = 2  # of a machine's before hooks in one run, until it asks an operator
+_MAX_HOOK_REPEATS = 2  # of a machine's before hooks in one run, until it asks an operator
 SIDE_EFFECT_PERIOD = timedelta(minutes=3)
 """How long after the before hooks a new hold still counts as their side effect.
 
@@ -108,9 +108,9 @@ class HookRun:
 class Preparation:
     """The latest call of before hooks for a machine that has not left yet. Times are the API server's.
 
-    The effect of a hook can wear off. If the machine is held for more than `MAX_HOLD_AFTER_HOOKS` after its hooks, the
-    preparation is stale and the hooks run again. After `MAX_HOOK_REPEATS` repeats it is exhausted, and an operator must
-    decide.
+    The effect of a hook can wear off. If the machine is held for more than `_MAX_HOLD_AFTER_HOOKS` after its hooks, the
+    preparation is stale and the hooks run again. After `_MAX_HOOK_REPEATS` repeats it is exhausted, and an operator
+    must decide.
     """
 
     round_number: Annotated[int, stored_as("round")]
@@ -132,11 +132,11 @@ class Preparation:
 
     @property
     def is_stale(self) -> bool:
-        return self.held_duration > MAX_HOLD_AFTER_HOOKS
+        return self.held_duration > _MAX_HOLD_AFTER_HOOKS
 
     @property
     def is_exhausted(self) -> bool:
-        return self.is_stale and self.repeat_count >= MAX_HOOK_REPEATS
+        return self.is_stale and self.repeat_count >= _MAX_HOOK_REPEATS
 
     def is_recent(self, now: datetime) -> bool:
         """Return whether a hold that begins now may be an effect of the hooks."""
@@ -151,7 +151,7 @@ class Preparation:
         """Return what a person is told once the repeats are used up."""
         return (
             f"the hooks {self.hooks_description} ran {self.repeat_count + 1} times, and each time the machine was "
-            f"then held for more than {format_duration(MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
+            f"then held for more than {format_duration(_MAX_HOLD_AFTER_HOOKS)}. A new run repeats them"
         )
 
 

@@ -48,8 +48,8 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_k
 from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
 
-PARALLEL_CHECKS = 4
-MAX_CAUSES = 5  # in one precondition's row
+_PARALLEL_CHECKS = 4
+_MAX_CAUSES = 5  # in one precondition's row
 _CONNECT_COMMAND = "capi-rollout connect"
 
 
@@ -81,7 +81,7 @@ class Drill:
             detail = f"{error}; so no precondition or hook was tried"
             rows = [DrillRow("cluster", "bad", detail, next=command)]
 
-        with ThreadPoolExecutor(PARALLEL_CHECKS) as threads:
+        with ThreadPoolExecutor(_PARALLEL_CHECKS) as threads:
             rows += threads.map(self._check_row, self.check_evaluators)
         rows.append(self._send_test_notification())
 
@@ -186,11 +186,11 @@ def _describe_failure(outcome: PreconditionOutcome) -> str:
 
 
 def _list_causes(causes: list[str]) -> str:
-    """Return the distinct causes, one per line, and count those beyond `MAX_CAUSES`."""
+    """Return the distinct causes, one per line, and count those beyond `_MAX_CAUSES`."""
     distinct = list(dict.fromkeys(causes))
-    shown = distinct[:MAX_CAUSES]
-    if len(distinct) > MAX_CAUSES:
-        shown.append(f"and {len(distinct) - MAX_CAUSES} more")
+    shown = distinct[:_MAX_CAUSES]
+    if len(distinct) > _MAX_CAUSES:
+        shown.append(f"and {len(distinct) - _MAX_CAUSES} more")
     return "\n".join(shown)
 
 

@@ -18,8 +18,8 @@ from pydantic import TypeAdapter
 
 from guards.shared.messages.text import printable
 
-RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
-MAX_ITEM_WIDTH = 36
+_RESULT_SYMBOLS = {"good": "✔", "bad": "✖", "unknown": "⚠"}
+_MAX_ITEM_WIDTH = 36
 _MIN_COMMAND_INDENT = 4
 _MIN_TEXT_WIDTH = 30
 _MAX_ITEM_CHARS = 200
@@ -54,14 +54,14 @@ def parse_rows(text: str) -> list[DrillRow]:
 def format_table_lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
     """Yield the table as (line, result) pairs. The result is that of the line's row, or "" if the line is a command."""
     longest_item = max((len(row.item) for row in rows), default=0)
-    item_width = min(longest_item, MAX_ITEM_WIDTH)
+    item_width = min(longest_item, _MAX_ITEM_WIDTH)
     margin = " " * (item_width + 4)  # the symbol and three spaces
     text_width = max(width - len(margin), _MIN_TEXT_WIDTH)
 
     for row in rows:
         details = _wrap(row.seen, text_width)
         title = printable(row.item, _MAX_ITEM_CHARS).ljust(item_width)
-        heading = f"{RESULT_SYMBOLS[row.result]} {title}"
+        heading = f"{_RESULT_SYMBOLS[row.result]} {title}"
         if details and len(row.item) <= item_width:  # a longer item gets a line of its own
             heading += f"  {details.pop(0)}"
         yield heading.rstrip(), row.result

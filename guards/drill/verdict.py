@@ -46,7 +46,7 @@ from guards.shared.messages.text import printable
 from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0
-USUAL_START_SECONDS = 10.0  # a pod may be pending for this long before its Events are read
+_USUAL_START_SECONDS = 10.0  # a pod may be pending for this long before its Events are read
 
 STUCK_POD_GRACE = timedelta(seconds=30)
 """How long a drill waits for a pod that is known to be unable to start. A run waits for the whole timeout."""
@@ -90,7 +90,7 @@ def _wait_for_rows(
     def may_need_explanation(node: Object) -> bool:
         """Select the trials whose pod may need an explanation: all except those that have only just been created."""
         is_pending = get_str(node, "phase") == "Pending"
-        if is_pending and pending_duration(node, clock.now()).total_seconds() <= USUAL_START_SECONDS:
+        if is_pending and pending_duration(node, clock.now()).total_seconds() <= _USUAL_START_SECONDS:
             return False
         return get_str(node, "templateName").startswith(f"{TRY_TEMPLATE}-")
 

@@ -19,7 +19,7 @@ from guards.shared.located import YamlNode
 from guards.talos.versions import parse_minor_version
 
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
-OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
+_OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"
 
 
 class _Wording(NamedTuple):
@@ -135,7 +135,7 @@ def _check_images(successor: Successor, required_images: Iterable[RequiredImage]
         elif problem := _offline_failure(required.image):
             yield _make_finding(required, problem)
         else:
-            yield _unchecked_finding(successor, OFFLINE_MESSAGE)
+            yield _unchecked_finding(successor, _OFFLINE_MESSAGE)
 
 
 def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
@@ -145,7 +145,7 @@ def _unchecked_finding(successor: Successor, text: str) -> RuleFinding:
         return RuleFinding(RuleLevel.NOT_CHECKED, pool, pool.spec, text)
     # Offline no image is checked, so one message stands for all of them.
     return RuleFinding(
-        RuleLevel.NOT_CHECKED, pool, pool.spec, OFFLINE_MESSAGE, unchecked_summary="whether the images exist"
+        RuleLevel.NOT_CHECKED, pool, pool.spec, _OFFLINE_MESSAGE, unchecked_summary="whether the images exist"
     )
 
 

@@ -66,9 +66,9 @@ VERSION_STEP_RULES = (
     Rule(versions.downgrade, precondition_id="downgrade"),
 )
 """The rules that compare a pool's new Kubernetes version with its previous one."""
-SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
+_SKEW_RULE = Rule(versions.worker_skew, precondition_id="version-skew")
 
-GATE_VERSION_RULES = (*VERSION_STEP_RULES, SKEW_RULE)
+GATE_VERSION_RULES = (*VERSION_STEP_RULES, _SKEW_RULE)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
 
 

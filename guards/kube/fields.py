@@ -19,7 +19,7 @@ from guards.kube.ports import Object
 from guards.shared.labels import Selector
 
 _RFC_3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)")
-MAX_REPLICAS = 10_000
+_MAX_REPLICAS = 10_000
 MAX_SECONDS = 2**31 - 1  # the APIs store seconds as an int32
 _MAX_QUOTED_CHARS = 80
 _MAX_QUOTED_TIME_CHARS = 40
@@ -97,8 +97,8 @@ def get_replicas(obj: Object, *path: str) -> int:
     value = get_int(obj, *path)
     if value is None:
         return 1
-    if not 0 <= value <= MAX_REPLICAS:
-        raise field_error(obj, f"{'.'.join(path)} is {value}, expected 0 to {MAX_REPLICAS}", path)
+    if not 0 <= value <= _MAX_REPLICAS:
+        raise field_error(obj, f"{'.'.join(path)} is {value}, expected 0 to {_MAX_REPLICAS}", path)
     return value
 
 

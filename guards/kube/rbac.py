@@ -96,10 +96,10 @@ BACKSTOP_RUN_RULES = (
 
 # The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers.
 EVENT_SOURCE_VERBS = ("list", "watch")
-BACKSTOP_VERBS = ("get", "list")
+_BACKSTOP_VERBS = ("get", "list")
 EVENT_SOURCE_RULES = rbac_rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 
-BACKSTOP_RULES = (
+_BACKSTOP_RULES = (
     *rbac_rules_for((CLUSTER,), ("get",)),
     *rbac_rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),
     RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
@@ -146,8 +146,8 @@ def backstop_rbac_rules(
 
     The backstop may read RolloutPermits but not write them, so it cannot grant a permit.
     """
-    rules = list(BACKSTOP_RULES)
-    for rule in rbac_rules_for(providers, BACKSTOP_VERBS):
+    rules = list(_BACKSTOP_RULES)
+    for rule in rbac_rules_for(providers, _BACKSTOP_VERBS):
         # The backstop never watches, but a poll reads infrastructure machines only if it has all three read verbs.
         if INFRA_GROUP_PATTERN.fullmatch(rule.group):
             rules.append(replace(rule, verbs=READ_VERBS))

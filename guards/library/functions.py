@@ -31,7 +31,7 @@ from guards.shared.durations import format_duration, parse_duration
 from guards.shared.messages.text import short_repr
 from guards.shared.preconditions import Probe, parse_probes
 
-POLL_INTERVAL = timedelta(seconds=10)
+_POLL_INTERVAL = timedelta(seconds=10)
 
 
 def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Result:
@@ -177,7 +177,7 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
                 return verdict.Result.failed(Exit.TIMED_OUT, *findings, label=label)
 
         time_left = limit - (reader.clock.now() - started_at)
-        delay = max(timedelta(0), min(POLL_INTERVAL, time_left))
+        delay = max(timedelta(0), min(_POLL_INTERVAL, time_left))
         reader.clock.wait(delay.total_seconds())
 
 

@@ -32,7 +32,7 @@ from guards.shared.naming import CLUSTER_LABEL
 
 T = TypeVar("T")
 
-RECORD_COMMAND = "kubectl get cluster-api -n NAMESPACE -o json"
+_RECORD_COMMAND = "kubectl get cluster-api -n NAMESPACE -o json"
 """The command that records a cluster. Cluster API and its providers put their kinds in the category `cluster-api`."""
 
 
@@ -185,7 +185,7 @@ def flatten_objects(value: object) -> list[Object]:
         return [value]
     if isinstance(value, dict) and "metadata" in value:
         raise GuardError(
-            f"{describe_object(value)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD_COMMAND}`"
+            f"{describe_object(value)} lacks its kind or apiVersion. Next: add it, or record with `{_RECORD_COMMAND}`"
         )
     if isinstance(value, list | tuple):
         objects = []
@@ -193,7 +193,7 @@ def flatten_objects(value: object) -> list[Object]:
             objects += flatten_objects(element)
         return objects
     raise GuardError(
-        f"seen {short_repr(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD_COMMAND}`"
+        f"seen {short_repr(value)}, expected Kubernetes objects. Next: pass json.loads() of `{_RECORD_COMMAND}`"
     )
 
 
@@ -205,7 +205,7 @@ def find_cluster(recording: Recording, requested_name: str | None) -> tuple[str,
         name = get_str(cluster, "metadata", "name")
         full_names[namespace, name] = f"{namespace}/{name}"
     if not full_names:
-        raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD_COMMAND}`")
+        raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{_RECORD_COMMAND}`")
 
     matching = []
     for (namespace, name), full_name in full_names.items():
@@ -226,7 +226,9 @@ def require_complete_recording(recording: Recording, namespace: str, name: str) 
     # A v1beta1 Cluster reports its workers under `status.v1beta2`.
     workers = get_dict(status, "workers") or get_dict(status, "v1beta2", "workers")
     if workers.get("replicas") and not recording.objects_of_kind(MACHINE_DEPLOYMENT):
-        raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD_COMMAND}`")
+        raise GuardError(
+            f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{_RECORD_COMMAND}`"
+        )
 
     for kind in (MACHINE, MACHINE_SET):
         for resource in recording.objects_of_kind(kind):
@@ -243,9 +245,9 @@ def _require_owner_kinds(recording: Recording, resource: Object) -> None:
         kind = known_kinds.get(kind_name)
         if kind and not recording.objects_of_kind(kind):
             raise GuardError(
-                f"{describe_object(resource)} belongs to a {kind}, but none was recorded. Next: `{RECORD_COMMAND}`"
+                f"{describe_object(resource)} belongs to a {kind}, but none was recorded. Next: `{_RECORD_COMMAND}`"
             )
         if kind_name == TALOS_CONTROL_PLANE.name and not recording.objects_of_kind(TALOS_CONFIG):
             raise GuardError(
-                f"{describe_object(resource)} has a {TALOS_CONFIG}, but none was recorded. Next: `{RECORD_COMMAND}`"
+                f"{describe_object(resource)} has a {TALOS_CONFIG}, but none was recorded. Next: `{_RECORD_COMMAND}`"
             )

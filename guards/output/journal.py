@@ -38,8 +38,8 @@ from guards.shared.messages.text import printable
 
 TERMINATION_LOG = Path("/dev/termination-log")
 OUTPUTS_FOLDER = Path("/tmp/outputs")  # noqa: S108 - Argo reads output parameters from here; the pod has its own /tmp
-MAX_TERMINATION_BYTES = 4_096  # Kubernetes truncates a longer termination message
-MAX_SUMMARY_BYTES = 8_192
+_MAX_TERMINATION_BYTES = 4_096  # Kubernetes truncates a longer termination message
+_MAX_SUMMARY_BYTES = 8_192
 LINE_LIMIT = 2_000
 
 
@@ -226,11 +226,11 @@ class Journal:
     def _write_files(self, result: Result) -> None:
         """Write the termination log and the final output parameters."""
         if self._termination_log is not None:
-            _write_ignoring_errors(self._termination_log, result.text_within(MAX_TERMINATION_BYTES))
+            _write_ignoring_errors(self._termination_log, result.text_within(_MAX_TERMINATION_BYTES))
         if self._outputs is None:
             return
 
-        self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(MAX_SUMMARY_BYTES)})
+        self.write_outputs({"decision": str(result.decision or ""), "summary": result.text_within(_MAX_SUMMARY_BYTES)})
         self.write_outputs(_suspension_outputs(result))
         if self._is_wait_step:
             self.write_outputs({step_names.RELEASED_OUTPUT: self.cancelled_approval})

@@ -59,9 +59,9 @@ from guards.shared.values import TalosInstallation
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 from guards.talos.ports import MACHINE_QUERY_SECONDS, Channel, OutcomeUnknown, TalosError, TalosHosts
 
-SERVER_POLL_INTERVAL = timedelta(seconds=10)
+_SERVER_POLL_INTERVAL = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
-RISK_CHANGE_POLL_DELAY = timedelta(seconds=1)
+_RISK_CHANGE_POLL_DELAY = timedelta(seconds=1)
 """The delay until the next poll after a host's storage risks have changed, so that the operator is told promptly."""
 
 _MAX_REASON_LENGTH = 400
@@ -107,9 +107,9 @@ class FreedHostTracker:
         if has_work and _is_due(self._reboots_tried_at, poll):
             poll = self._read_storage_and_reboot(poll, hosts_with_storage)
             if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
-                return poll, _with_poll_within(verdict, RISK_CHANGE_POLL_DELAY)
+                return poll, _with_poll_within(verdict, _RISK_CHANGE_POLL_DELAY)
         if has_work or is_any_host_awaited(poll):
-            return poll, _with_poll_within(verdict, SERVER_POLL_INTERVAL)
+            return poll, _with_poll_within(verdict, _SERVER_POLL_INTERVAL)
         return poll, verdict
 
     def _read_storage_and_reboot(self, poll: Poll, hosts_with_storage: list[FreedHost]) -> Poll:
@@ -137,7 +137,7 @@ def _has_identified_host(poll: Poll) -> bool:
 
 
 def _is_due(last_attempt_at: datetime | None, poll: Poll) -> bool:
-    return last_attempt_at is None or poll.now - last_attempt_at >= SERVER_POLL_INTERVAL
+    return last_attempt_at is None or poll.now - last_attempt_at >= _SERVER_POLL_INTERVAL
 
 
 def _with_poll_within(verdict: Verdict, interval: timedelta) -> Verdict:

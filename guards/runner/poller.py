@@ -32,8 +32,8 @@ MANAGEMENT_OUTAGE_LIMIT = timedelta(minutes=15)
 
 Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
 """
-RETRY_AFTER = timedelta(seconds=5)  # between two attempts during an outage
-MIN_SLEEP = timedelta(milliseconds=1)  # a sleep ends once less than this is left
+_RETRY_AFTER = timedelta(seconds=5)  # between two attempts during an outage
+_MIN_SLEEP = timedelta(milliseconds=1)  # a sleep ends once less than this is left
 
 T = TypeVar("T")
 
@@ -82,7 +82,7 @@ class Poller:
                     is_outage_handled = self.on_outage()
                 self._note_failure(error)
                 self._sleep(self.observer.rate_limiter.seconds_until_allowed())
-                self._changed_kinds |= self.clock.wait(RETRY_AFTER.total_seconds())
+                self._changed_kinds |= self.clock.wait(_RETRY_AFTER.total_seconds())
             else:
                 self._unreachable_since = None
                 self._outage_exit_codes.clear()
@@ -103,7 +103,7 @@ class Poller:
     def _sleep(self, seconds: float) -> None:
         """Sleep without waking early, and note which kinds change meanwhile, so that the next poll rereads them."""
         until = self.clock.now() + timedelta(seconds=seconds)
-        while (time_left := until - self.clock.now()) >= MIN_SLEEP:
+        while (time_left := until - self.clock.now()) >= _MIN_SLEEP:
             self._changed_kinds |= self.clock.wait(time_left.total_seconds())
 
     def relist(self) -> Snapshot:

@@ -1,6 +1,6 @@
 """Format a notification as the HTTP request for each receiver type, with the necessary escaping. Sends nothing.
 
-`build_request` picks the receiver's function from `REQUEST_BUILDERS`, and adds the headers for the login and the
+`build_request` picks the receiver's function from `_REQUEST_BUILDERS`, and adds the headers for the login and the
 signature.
 
 The generic webhook gets JSON for programs. The other receivers get a title and a text for people, and differ in how the
@@ -12,7 +12,7 @@ text is escaped, how a command is marked as code, and how long the text may be. 
 
 To add a receiver:
 
-1. Add a member to `Notify` in guards/parameters.py, and its function to `REQUEST_BUILDERS`.
+1. Add a member to `Notify` in guards/parameters.py, and its function to `_REQUEST_BUILDERS`.
 2. Name it in the lists that are kept by hand: in workflows/site/sections/installation.py, workflows/init/text.py,
    rollout.yaml and docs/alerts.md. Then run scripts/fix for the schema and docs/configuration.md.
 3. Add it to `URLS` in tests/guards/runner/notify/test_receivers.py, and run that test with UPDATE_GOLDEN=1.
@@ -37,12 +37,12 @@ from guards.shared.messages.remedies import Remedy, remedy_to_json
 from guards.shared.messages.text import truncate_bytes
 from guards.shared.urls import split_login
 
-NTFY_LIMIT = 4_095  # bytes; a longer message arrives as a file, or is rejected if attachments are disabled
-NTFY_JSON_LIMIT = 8_191  # bytes of a JSON request body; escaping can expand one character to twelve bytes
+_NTFY_LIMIT = 4_095  # bytes; a longer message arrives as a file, or is rejected if attachments are disabled
+_NTFY_JSON_LIMIT = 8_191  # bytes of a JSON request body; escaping can expand one character to twelve bytes
 DISCORD_LIMIT = 4_096  # characters of an embed description
 # How long an alert fires in Alertmanager. Nothing resolves an alert explicitly.
-URGENT_ALERT_LIFETIME = timedelta(days=1)
-ALERT_LIFETIME = timedelta(hours=1)
+_URGENT_ALERT_LIFETIME = timedelta(days=1)
+_ALERT_LIFETIME = timedelta(hours=1)
 
 _NTFY_PRIORITY_LOW = 2
 _NTFY_PRIORITY_DEFAULT = 3
@@ -71,7 +71,7 @@ def build_request(receiver: Notify, url: str, key: str, message: Message) -> Htt
     `url` may contain a username and password. `key` signs the request, unless it is empty.
     """
     base_request = build_ping_request(url)
-    formatted = REQUEST_BUILDERS[receiver](base_request.url, message)
+    formatted = _REQUEST_BUILDERS[receiver](base_request.url, message)
     headers = {
         "Content-Type": "application/json",
         **_signature_headers(key, formatted.body, message),
@@ -99,9 +99,9 @@ def _ntfy_request(url: str, message: Message) -> HttpRequest:
         "priority": _ntfy_priority(message),
     }
     # Shorten the text until the request also fits after JSON escaping.
-    for limit in range(NTFY_LIMIT, 0, -_SHORTENING_STEP_BYTES):
+    for limit in range(_NTFY_LIMIT, 0, -_SHORTENING_STEP_BYTES):
         body["message"] = _format_text(message, limit)
-        if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
+        if len(json.dumps(body)) <= _NTFY_JSON_LIMIT:
             break
     return HttpRequest(urlunsplit(parts._replace(path="/")), body)
 
@@ -174,7 +174,7 @@ def _webhook_request(url: str, message: Message) -> HttpRequest:
 def _alertmanager_request(url: str, message: Message) -> HttpRequest:
     """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
     namespace, _, cluster = message.cluster.partition("/")
-    lifetime = URGENT_ALERT_LIFETIME if message.urgent else ALERT_LIFETIME
+    lifetime = _URGENT_ALERT_LIFETIME if message.urgent else _ALERT_LIFETIME
     alert = {
         "labels": {
             "alertname": f"CapiRollout{message.event.capitalize()}",
@@ -196,7 +196,7 @@ def _severity(message: Message) -> str:
     return "critical" if message.event is NotificationEvent.FAILED else "warning"
 
 
-REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], HttpRequest]] = {
+_REQUEST_BUILDERS: dict[Notify, Callable[[str, Message], HttpRequest]] = {
     Notify.NTFY: _ntfy_request,
     Notify.SLACK: _slack_request,
     Notify.DISCORD: _discord_request,

@@ -58,7 +58,7 @@ from guards.talos.ports import (
     TalosMachines,
 )
 
-TALOS_QUERY_INTERVAL = timedelta(seconds=10)  # at least, while a machine is down, however often the cluster changes
+_TALOS_QUERY_INTERVAL = timedelta(seconds=10)  # at least, while a machine is down, however often the cluster changes
 
 
 @dataclass
@@ -160,7 +160,7 @@ class EvidenceReader:
     last_answers: TalosAnswers | None = None
 
     def recent_answers(self, poll: Poll) -> TalosAnswers:
-        if self.last_answers is None or poll.now - self.last_answers.begun_at >= TALOS_QUERY_INTERVAL:
+        if self.last_answers is None or poll.now - self.last_answers.begun_at >= _TALOS_QUERY_INTERVAL:
             self.last_answers = self.talos.ask(list_talos_targets(poll, self.scope))
         return self.last_answers
 

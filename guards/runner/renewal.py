@@ -25,11 +25,11 @@ from guards.kube.ports import Clock
 
 MAX_SNAPSHOT_AGE = timedelta(seconds=10)
 """The maximum age of the cluster snapshot on which a new permit may be based."""
-RENEW_BEFORE_EXPIRY = timedelta(seconds=30)
+_RENEW_BEFORE_EXPIRY = timedelta(seconds=30)
 """A permit is renewed once this much of its lifetime is left."""
-RENEWAL_POLL_INTERVAL = timedelta(seconds=5)
+_RENEWAL_POLL_INTERVAL = timedelta(seconds=5)
 """The longest time between polls while a renewal is due."""
-PENDING_TIE_LIFETIME = timedelta(minutes=3)
+_PENDING_TIE_LIFETIME = timedelta(minutes=3)
 """How long `currentSets` applies while its permit is not granted yet. It outlasts the back-off after a failed grant."""
 
 
@@ -57,8 +57,8 @@ class PermitRenewal:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
         if self._earliest_expiry is None:
             return timedelta.max
-        time_until_due = self._earliest_expiry - self._server_now - RENEW_BEFORE_EXPIRY
-        return max(time_until_due, timedelta(0)) + RENEWAL_POLL_INTERVAL
+        time_until_due = self._earliest_expiry - self._server_now - _RENEW_BEFORE_EXPIRY
+        return max(time_until_due, timedelta(0)) + _RENEWAL_POLL_INTERVAL
 
     def kinds_to_relist(self) -> frozenset[Kind]:
         """Begin a renewal if one is due, and return the kinds that the next poll must list again for it.
@@ -74,7 +74,7 @@ class PermitRenewal:
     def _is_due(self) -> bool:
         if self._earliest_expiry is None:
             return False
-        return self._earliest_expiry - self._server_now <= RENEW_BEFORE_EXPIRY
+        return self._earliest_expiry - self._server_now <= _RENEW_BEFORE_EXPIRY
 
     def renewed_permits(self, poll: Poll, *, may_extend: bool) -> tuple[Permit, ...]:
         """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
@@ -116,7 +116,7 @@ class PermitRenewal:
         if not self.is_expiry_enforced:
             return None
         if awaiting_grant:
-            return self._server_now + PENDING_TIE_LIFETIME
+            return self._server_now + _PENDING_TIE_LIFETIME
 
         permit_expiries = [permit.expires_at for permit in permits if permit.revoked_at is None]
         needed_until = [expiry + WRITE_GRACE for expiry in permit_expiries if expiry is not None]

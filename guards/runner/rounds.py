@@ -53,7 +53,7 @@ from guards.shared.argo.stages import (
 from guards.shared.naming import lease_name
 from guards.subcommand_parameters import RoundParameters
 
-MIN_POLL_INTERVAL = timedelta(seconds=1)
+_MIN_POLL_INTERVAL = timedelta(seconds=1)
 MAX_POLL_INTERVAL = timedelta(seconds=5)
 MAX_LEASE_SILENCE = timedelta(seconds=45)
 """How long the Lease may go without renewal before this pod checks whether the supervising step has died."""
@@ -194,7 +194,7 @@ def _observe_rounds(
         else:
             yield observation
         # A tenth of the time waited so far, so that a long wait causes fewer requests.
-        interval = max((clock.now() - began_at) / 10, MIN_POLL_INTERVAL)
+        interval = max((clock.now() - began_at) / 10, _MIN_POLL_INTERVAL)
         clock.wait(min(interval, MAX_POLL_INTERVAL).total_seconds())
 
 

@@ -54,9 +54,9 @@ from guards.shared.durations import format_duration
 OUTCOME_TIMEOUT = timedelta(minutes=2)  # for how long storing the run's result is retried; the next run depends on it
 OUTCOME_RETRY_SECONDS = 5.0
 
-GONE_POLLS = 3
-GONE_PERIOD = timedelta(seconds=30)
-"""How long a Machine must be missing before it counts as gone, over at least `GONE_POLLS` consecutive polls.
+_GONE_POLLS = 3
+_GONE_PERIOD = timedelta(seconds=30)
+"""How long a Machine must be missing before it counts as gone, over at least `_GONE_POLLS` consecutive polls.
 
 A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
 it.
@@ -381,4 +381,4 @@ class _MachineAbsences:
         self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
 
     def gone_uids(self, poll: Poll) -> list[str]:
-        return [uid for uid, absence in self._by_uid.items() if absence.has_lasted(poll.now, GONE_POLLS, GONE_PERIOD)]
+        return [uid for uid, absence in self._by_uid.items() if absence.has_lasted(poll.now, _GONE_POLLS, _GONE_PERIOD)]

@@ -32,7 +32,7 @@ from guards.shared.naming import (
 )
 from guards.subcommand_parameters import SubmitParameters
 
-MAX_FINDINGS_BYTES = 16_000  # in the step's output, which Argo stores in the Workflow
+_MAX_FINDINGS_BYTES = 16_000  # in the step's output, which Argo stores in the Workflow
 _UNSAFE_CHARACTER = re.compile(r"['$`]|\{(?=\{)")
 """A single quote, a dollar sign, a backtick, or the first brace of `{{`."""
 
@@ -165,7 +165,7 @@ def findings_json(result: Result) -> str:
     quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
     """
     rows = []
-    for finding in shrink_findings(result.findings, MAX_FINDINGS_BYTES):
+    for finding in shrink_findings(result.findings, _MAX_FINDINGS_BYTES):
         remedies = [remedy_to_json(remedy) for remedy in sort_by_risk(finding.remedies)]
         rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
     return _UNSAFE_CHARACTER.sub(_to_json_escape, json.dumps(rows))

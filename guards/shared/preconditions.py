@@ -55,7 +55,7 @@ WORKLOADS_ENTRY = "workloads"
 
 It is not a `Probe`, because the workloads are read in the background.
 """
-WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
+_WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
 
 
 def parse_probes(text: str) -> dict[Probe, str]:
@@ -74,8 +74,8 @@ def parse_probes(text: str) -> dict[Probe, str]:
 def validate_waiver(text: str) -> str:
     """Return the text if it is RULE or RULE/NAME. Raises ValueError."""
     match = _WAIVER.fullmatch(text)
-    if not match or match["rule"] not in WAIVABLE_RULES:
-        rules = ", ".join(WAIVABLE_RULES)
+    if not match or match["rule"] not in _WAIVABLE_RULES:
+        rules = ", ".join(_WAIVABLE_RULES)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
 
     name = match["name"]

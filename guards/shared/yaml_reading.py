@@ -57,7 +57,7 @@ _FLOAT = re.compile(
 )
 _INFINITY_OR_NAN = re.compile(r"([-+]?)\.(?:inf|Inf|INF)|\.(?:nan|NaN|NAN)")
 
-MAX_NUMBER_CHARS = 400
+_MAX_NUMBER_CHARS = 400
 """The maximum length of a YAML number, in characters. A longer one is parsed as a string, as in Kubernetes.
 
 The limit also avoids integers of over 4,300 digits, which Python refuses to print.
@@ -272,7 +272,7 @@ def parse_plain_scalar(text: str) -> Any:
     """Return the typed value of an unquoted scalar. Dates and base-60 numbers stay strings, as in Kubernetes."""
     if text in _CONSTANTS:
         return _CONSTANTS[text]
-    if text[0] not in "+-.0123456789" or len(text) > MAX_NUMBER_CHARS:
+    if text[0] not in "+-.0123456789" or len(text) > _MAX_NUMBER_CHARS:
         return text
     if _INTEGER.fullmatch(text):
         return _parse_integer(text)

@@ -94,7 +94,7 @@ class MachineSetRecord(ObjectRecord):
     replicas: int
 
 
-NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
+_NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
 """The kubelet's NotReady message until the Node's network is ready."""
 
 
@@ -105,7 +105,7 @@ class Node:
     name: str
     boot_id: str
     status: str = "False"  # of the Ready condition
-    message: str = NETWORK_NOT_READY
+    message: str = _NETWORK_NOT_READY
     is_offline: bool = False  # the hardware is dead or disconnected
     removed: bool = False  # the Node object has been deleted
     has_disk_pressure: bool = False

@@ -28,7 +28,7 @@ _LEASE_VALIDATORS: dict[str, Callable[[Any], object]] = {
     "strategy": lambda value: isinstance(value, str),
 }
 
-EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
+_EVENT_REFRESH_INTERVAL = timedelta(minutes=30)
 """The interval at which client-go rewrites a recurring Kubernetes event. It writes the first repetition at once."""
 
 
@@ -197,7 +197,7 @@ def _count_repetition(world: ClusterState, event: StoredObject) -> None:
     count = 1  # an Event has no series until it recurs
     if series:
         written_at = datetime.fromisoformat(series["lastObservedTime"])
-        if world.wall_clock() - written_at < EVENT_REFRESH_INTERVAL:
+        if world.wall_clock() - written_at < _EVENT_REFRESH_INTERVAL:
             return
         count = series["count"]
     event.body["series"] = {"count": count + 1, "lastObservedTime": _now(world)}

@@ -28,7 +28,7 @@ from guards.simulator.wire.machines import TALOS_VERSION
 from guards.simulator.world import World
 from guards.talos.ports import BadCredential, NotConnected, OutcomeUnknown, RequestRejected, TalosError
 
-REBOOTABLE_STAGES = ("booting", "running")
+_REBOOTABLE_STAGES = ("booting", "running")
 """Talos stages that a reboot can interrupt. In others the sequence lock is held, and the request has no effect."""
 
 _NO_LEADER_ID = 0
@@ -100,7 +100,7 @@ class SimulatedTalos:
                 raise OutcomeUnknown(f"{address}: no answer to Reboot: connection reset")
             case RebootFault.IGNORED:
                 return
-        if _talos_stage(machine) not in REBOOTABLE_STAGES:
+        if _talos_stage(machine) not in _REBOOTABLE_STAGES:
             return
 
         self._world.etcd.record_takedown(machine)

@@ -21,9 +21,9 @@ from guards.simulator.timing import METAL, Timings
 
 START_TIME = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
-MIN_AGE_SECONDS = 86_400.0  # of the cluster, when the simulation starts
-RECONCILERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
-PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
+_MIN_AGE_SECONDS = 86_400.0  # of the cluster, when the simulation starts
+_RECONCILERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
+_PRE_TERMINATE_HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 """The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
 
 INITIAL_TEMPLATE = Template(version="v1.35.0", config="1", infrastructure="metal-1")
@@ -66,8 +66,8 @@ class World(ClusterState):
 
         # The cluster is created in the past, and the simulation then advances to second 0.
         creation_seconds = _CREATION_INTERVAL_SECONDS * (control_planes + sum(workers.values()))
-        settled_seconds = MIN_AGE_SECONDS / 2  # even in a large cluster, the newest machine is this old
-        age_seconds = max(MIN_AGE_SECONDS, creation_seconds + settled_seconds)
+        settled_seconds = _MIN_AGE_SECONDS / 2  # even in a large cluster, the newest machine is this old
+        age_seconds = max(_MIN_AGE_SECONDS, creation_seconds + settled_seconds)
         self.engine.elapsed_seconds = -age_seconds
 
         self.event_callbacks: list[Action] = []
@@ -96,7 +96,7 @@ class World(ClusterState):
 
     def _start_provider(self) -> None:
         """Leave on the control plane what its provider would have written by now."""
-        hook = PRE_TERMINATE_HOOKS.get(self.provider)
+        hook = _PRE_TERMINATE_HOOKS.get(self.provider)
         if hook:
             add_pre_terminate_hooks(self, self.machines(self.control_plane), hook)
             self.admission.gates_delete = True
@@ -139,7 +139,7 @@ class World(ClusterState):
 
     def reconcile(self, pool: PoolRecord) -> None:
         if pool.scope == "control-plane":
-            RECONCILERS[self.provider](self, pool)
+            _RECONCILERS[self.provider](self, pool)
         else:
             reconcile_deployment(self, pool)
 

@@ -33,7 +33,7 @@ class CapacityShortage(NamedTuple):
     remedies: tuple[Remedy, ...]
 
 
-def capacity_annotation(entry: StorageEntry) -> str:
+def _capacity_annotation(entry: StorageEntry) -> str:
     """Return the annotation `MACHINE:COUNT` of a successor's Node, by which an operator accepts fewer disks."""
     return f"{KEY_PREFIX}{entry.name}-capacity"
 
@@ -46,7 +46,7 @@ def find_capacity_shortage(
     `values` are the values that the run passes to a hook. `annotations` are those of the successor's Node.
     """
     machine = values["machine"]
-    key = capacity_annotation(entry)
+    key = _capacity_annotation(entry)
     accepted = _accepted_count(annotations.get(key, ""), machine)
 
     for capacity in capacities:

@@ -28,7 +28,7 @@ FINAL_RELEASE_SECONDS = 30.0
 
 RETRY_PAUSE_SECONDS = 5.0
 """The seconds between two attempts."""
-MAX_DENIALS = 3
+_MAX_DENIALS = 3
 """The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
@@ -105,7 +105,7 @@ def retry(context: StepContext, monotonic: Callable[[], float], attempt: Callabl
         except Forbidden as error:
             denials += 1
             connect = cli_hint("connect", context.hook_values["cluster"], context.hook_values["namespace"])
-            refusal = Refused(f"{error}; next: {connect}", final=denials >= MAX_DENIALS)
+            refusal = Refused(f"{error}; next: {connect}", final=denials >= _MAX_DENIALS)
         except KubeError as error:
             denials = 0
             refusal = Refused(str(error))

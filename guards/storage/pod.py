@@ -40,7 +40,7 @@ from guards.storage.steps import Refused
 
 MAX_MESSAGE_LENGTH = 1_200
 """The length at which a refusal is cut for the run's message, which also needs room for its commands."""
-MAX_LOG_LINE_LENGTH = 8_000
+_MAX_LOG_LINE_LENGTH = 8_000
 _WORKFLOW_READ_LIMITS = Limits(connect_seconds=2, read_seconds=3, total_seconds=3, max_attempts=1)
 """A management cluster that does not respond must not let a step's evidence grow old."""
 
@@ -172,4 +172,4 @@ class StepPod:
 
 
 def _log(text: str) -> None:
-    print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, MAX_LOG_LINE_LENGTH)}", flush=True)
+    print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, _MAX_LOG_LINE_LENGTH)}", flush=True)

@@ -33,7 +33,7 @@ from guards.storage.steps import (
 )
 from guards.storage.volumes import ready_condition
 
-RESCAN_DELAY_SECONDS = 240.0
+_RESCAN_DELAY_SECONDS = 240.0
 """How long a system gets to find a successor's disks by itself, before the step makes it rescan them."""
 
 
@@ -127,7 +127,7 @@ def _require_receipt(context: StepContext, profile: StorageProfile) -> Receipt:
 
 def _await_capacity(executor: StorageExecutor, record: StorageRecord, deadline: float) -> None:
     """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
-    rescan_at = min(deadline, executor.monotonic() + RESCAN_DELAY_SECONDS)
+    rescan_at = min(deadline, executor.monotonic() + _RESCAN_DELAY_SECONDS)
     try:
         executor.retry(lambda: _require_capacity(executor, record), rescan_at)
     except Refused as refusal:

@@ -32,7 +32,7 @@ from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from guards.storage.sequence import StepSequence
 from guards.storage.steps import Refused, StepContext, StorageSystem, load_storage_system
 
-MAX_DRILL_NODES = 30
+_MAX_DRILL_NODES = 30
 """The number of Nodes that a drill reads. Each takes several requests."""
 
 
@@ -214,7 +214,7 @@ def describe_data_at_stake(context: StepContext, system: StorageSystem, nodes: l
 
     # `system.record` only reads: it returns the identities of what the storage system keeps on one Node.
     data_by_node = {}
-    for node in nodes[:MAX_DRILL_NODES]:
+    for node in nodes[:_MAX_DRILL_NODES]:
         hook_values = {**context.hook_values, "node": node}
         data_by_node[node] = system.record(replace(context, hook_values=hook_values))
 
@@ -223,8 +223,8 @@ def describe_data_at_stake(context: StepContext, system: StorageSystem, nodes: l
             yield f"after {node} it would {verb} {system.describe(stored_data)}"
     if not any(data_by_node.values()):
         yield f"{context.entry.kind} keeps nothing on the {len(data_by_node)} Nodes that were read"
-    if len(nodes) > MAX_DRILL_NODES:
-        yield f"{len(nodes) - MAX_DRILL_NODES} more Nodes were not read"
+    if len(nodes) > _MAX_DRILL_NODES:
+        yield f"{len(nodes) - _MAX_DRILL_NODES} more Nodes were not read"
 
 
 def _refuse_write_client() -> Client:

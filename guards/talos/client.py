@@ -39,13 +39,13 @@ IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
 """A function that raises NotConnected unless the expected machine answers on the connection."""
 
 APID_PORT = 50000  # of the Talos API server, on every machine
-REBOOT_MODES = {
+_REBOOT_MODES = {
     RebootMode.DEFAULT: RebootRequest.DEFAULT,
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
     RebootMode.FORCE: RebootRequest.FORCE,
 }
-FIRST_VERSION_WITH_FORCE = (1, 12)  # older versions treat FORCE as a default reboot, which uses kexec
-IDENTIFY_TIMEOUT_SECONDS = 4.0  # for all hosts; short, because it is part of a poll, and a permit needs a recent poll
+_FIRST_VERSION_WITH_FORCE = (1, 12)  # older versions treat FORCE as a default reboot, which uses kexec
+_IDENTIFY_TIMEOUT_SECONDS = 4.0  # for all hosts; short, because it is part of a poll, and a permit needs a recent poll
 
 
 class TalosClient:
@@ -164,7 +164,7 @@ class HostClient(TalosClient):
 
         async with Connection(address, self._port, ssl_context, self._limits) as connection:
             try:
-                return await with_timeout(IDENTIFY_TIMEOUT_SECONDS, ask(connection))
+                return await with_timeout(_IDENTIFY_TIMEOUT_SECONDS, ask(connection))
             except Exception as error:
                 return classify_failure(error, connection)
 
@@ -200,7 +200,7 @@ class OpenChannel:
 
     async def _reboot(self, mode: RebootMode) -> None:
         try:
-            await REBOOT(self._connection, RebootRequest(mode=REBOOT_MODES[mode]))
+            await REBOOT(self._connection, RebootRequest(mode=_REBOOT_MODES[mode]))
         except Exception as error:
             text = classify_failure(error, self._connection).message
             if is_explicit_rejection(error):
@@ -211,7 +211,7 @@ class OpenChannel:
 def _supported_mode(mode: RebootMode, version: str) -> RebootMode:
     """Return the reboot mode to send. If Talos is too old for FORCE, a power cycle is the most thorough fallback."""
     minor_version = parse_minor_version(version)
-    too_old = minor_version is not None and minor_version < FIRST_VERSION_WITH_FORCE
+    too_old = minor_version is not None and minor_version < _FIRST_VERSION_WITH_FORCE
     if mode is RebootMode.FORCE and too_old:
         return RebootMode.POWERCYCLE
     return mode

@@ -53,9 +53,9 @@ _EXPECTED = {
     NoAnswerReason.NOT_ASKED: "a machine that can be queried",
 }
 
-MAINTENANCE_COMMON_NAME = "maintenance-service.talos.dev"
+_MAINTENANCE_COMMON_NAME = "maintenance-service.talos.dev"
 """Common name in a Talos machine's certificate in maintenance mode (constants.MaintenanceServiceCommonName)."""
-TALOS_ORGANIZATION = "talos"
+_TALOS_ORGANIZATION = "talos"
 """The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
 
 
@@ -206,8 +206,8 @@ def _classify_unknown_authority(
     except ValueError:
         return None
 
-    issued_by_talos = ("O", TALOS_ORGANIZATION) in parsed.issuer
-    has_maintenance_name = ("CN", MAINTENANCE_COMMON_NAME) in parsed.subject
+    issued_by_talos = ("O", _TALOS_ORGANIZATION) in parsed.issuer
+    has_maintenance_name = ("CN", _MAINTENANCE_COMMON_NAME) in parsed.subject
     is_open_talos_api = issued_by_talos and wants_client_cert is False
     if has_maintenance_name or is_open_talos_api:
         return NoAnswerReason.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"

@@ -26,7 +26,7 @@ RequestT = TypeVar("RequestT", bound=Message)
 ReplyT = TypeVar("ReplyT", bound=Message)
 T = TypeVar("T")
 
-MAX_BOOT_TIMESTAMP = 2**33  # the latest plausible boot time, in Unix seconds (the year 2242)
+_MAX_BOOT_TIMESTAMP = 2**33  # the latest plausible boot time, in Unix seconds (the year 2242)
 
 # Texts from a machine end up in messages, so they are cut to these lengths.
 _MAX_HOSTNAME_CHARS = 253  # the longest DNS name
@@ -37,8 +37,8 @@ _MAX_TYPE_CHARS = 60
 _MAX_ERROR_CHARS = 200
 _MAX_URL_CHARS = 300
 
-MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
-SYSTEM_INFORMATION = GetRequest(
+_MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
+_SYSTEM_INFORMATION = GetRequest(
     namespace="hardware", type="SystemInformations.hardware.talos.dev", id="systeminformation"
 )
 IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", id="local")
@@ -106,7 +106,7 @@ async def query_hostname_and_boot_time(connection: Connection) -> tuple[str, int
 
 async def query_installation(connection: Connection) -> TalosInstallation:
     """Query which host, installation and boot answer on this connection."""
-    uuid = SystemInformationSpec.FromString(await _get_resource_spec(connection, SYSTEM_INFORMATION)).uuid
+    uuid = SystemInformationSpec.FromString(await _get_resource_spec(connection, _SYSTEM_INFORMATION)).uuid
     node_id = IdentitySpec.FromString(await _get_resource_spec(connection, IDENTITY)).node_id
     version = await _query_version(connection)
     boot_time, _ = await _query_boot_time_and_uptime(connection)
@@ -169,7 +169,7 @@ async def _query_boot_time_and_uptime(connection: Connection) -> tuple[int, time
     """
     reply = await _SYSTEM_STAT(connection, Empty())
     stat = _only_message(reply.messages)
-    if stat.boot_time >= MAX_BOOT_TIMESTAMP:
+    if stat.boot_time >= _MAX_BOOT_TIMESTAMP:
         raise InvalidResponse(f"boot time {stat.boot_time}")
     boot_time = _require_value("boot time", stat.boot_time)
 
@@ -184,7 +184,7 @@ async def _query_status(connection: Connection) -> tuple[str, bool]:
 
     Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
-    spec = MachineStatusSpec.FromString(await _get_resource_spec(connection, MACHINE_STATUS))
+    spec = MachineStatusSpec.FromString(await _get_resource_spec(connection, _MACHINE_STATUS))
     stage = "unknown"
     if spec.stage in MachineStatusSpec.Stage.values():
         stage = MachineStatusSpec.Stage.Name(spec.stage).lower().replace("_", " ")

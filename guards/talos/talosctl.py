@@ -27,7 +27,7 @@ from pathlib import Path
 from guards.shared.messages.text import printable
 
 TALOSCTL_ENV_VAR = "CAPI_ROLLOUT_TALOSCTL"  # selects the executable; the value `off` disables talosctl
-TIMEOUT_SECONDS = 60
+_TIMEOUT_SECONDS = 60
 _EXIT_VALID = 0
 _EXIT_INVALID = 1
 _UNKNOWN_KEY_OR_KIND = re.compile(r"unknown keys found|not registered")
@@ -38,7 +38,7 @@ _ERROR_COUNT_HEADING = re.compile(r"\d+ errors? occurred:$")
 _WARNING_LINE = re.compile(r"^WARNING: .*\n?", re.MULTILINE)
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
 
-DELIVERY_TIMEOUT_SECONDS = 30.0
+_DELIVERY_TIMEOUT_SECONDS = 30.0
 """Seconds to wait for the sidecar to pull its image and copy talosctl.
 
 After a timeout, the step looks for talosctl again the next time that it evaluates the preconditions.
@@ -196,11 +196,11 @@ class Talosctl:
                 capture_output=True,
                 encoding="utf-8",
                 errors="replace",
-                timeout=TIMEOUT_SECONDS,
+                timeout=_TIMEOUT_SECONDS,
                 check=False,
             )
         except subprocess.TimeoutExpired as error:
-            raise TalosctlUnavailable(f"{self._program} did not finish within {TIMEOUT_SECONDS} seconds") from error
+            raise TalosctlUnavailable(f"{self._program} did not finish within {_TIMEOUT_SECONDS} seconds") from error
         except OSError as error:
             raise TalosctlUnavailable(f"{self._program} cannot be run ({error.strerror})") from error
 
@@ -254,7 +254,7 @@ def talosctl_session(program: Path | None = None) -> Iterator[Talosctl]:
 
 
 def make_talosctl_waiter(
-    program: Path, stop: threading.Event, timeout: float = DELIVERY_TIMEOUT_SECONDS
+    program: Path, stop: threading.Event, timeout: float = _DELIVERY_TIMEOUT_SECONDS
 ) -> Callable[[], Path]:
     """Return a function that waits until the sidecar has copied talosctl to `program`.
 

@@ -20,11 +20,11 @@ from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequire
 from guards.workloads.pods import Pod
 from guards.workloads.reader import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
-MAX_WORKLOADS = 250
+_MAX_WORKLOADS = 250
 """The most workloads in one baseline. It is stored in the Lease and the RolloutPermit, whose sizes are limited."""
-MAX_REPLICAS_TO_LIST = 50
+_MAX_REPLICAS_TO_LIST = 50
 """The largest workload whose pods are all listed. That many pods fit into one response."""
-MIN_READY_TIME = timedelta(seconds=10)
+_MIN_READY_TIME = timedelta(seconds=10)
 """How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
 
@@ -56,8 +56,8 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
         node_name=node_name,
         hostname=node.hostname,
         read_at=view.now.replace(microsecond=0),
-        workloads=tuple(workloads[:MAX_WORKLOADS]),
-        omitted_count=len(workloads[MAX_WORKLOADS:]),
+        workloads=tuple(workloads[:_MAX_WORKLOADS]),
+        omitted_count=len(workloads[_MAX_WORKLOADS:]),
     )
 
 
@@ -67,7 +67,7 @@ def _is_reliably_ready(pod: Pod) -> bool:
     if pod.ready_duration is None:  # it is Ready, but does not say since when
         return True
     # If the Node's clock is ahead, `ready_duration` is negative. Such a pod must not be left out of the baseline.
-    return abs(pod.ready_duration) >= MIN_READY_TIME
+    return abs(pod.ready_duration) >= _MIN_READY_TIME
 
 
 def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod]) -> Workload | None:
@@ -142,7 +142,7 @@ def _count_working_replicas(view: WorkloadView, node: NodeCapabilities, controll
     The controller's status counts a pod as Ready between two crashes, so such pods are subtracted. For a large
     workload, only the pods on this Node are examined.
     """
-    if 1 < controller.replicas <= MAX_REPLICAS_TO_LIST:  # a single replica is on this Node anyway
+    if 1 < controller.replicas <= _MAX_REPLICAS_TO_LIST:  # a single replica is on this Node anyway
         pods = pods_of_controller(view, controller)
     else:
         pods = pods_of_controller_on(view, controller, node.name)

@@ -36,7 +36,7 @@ from guards.workloads.reader import (
     static_pods_on,
 )
 
-MAX_REGRESSIONS = 25
+_MAX_REGRESSIONS = 25
 """The comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 
 
@@ -69,7 +69,7 @@ def find_regressions(
     context = _Context(
         view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
     )
-    return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
+    return tuple(islice(_distinct_regressions(context), _MAX_REGRESSIONS))
 
 
 def _distinct_regressions(context: _Context) -> Iterator[Regression]:

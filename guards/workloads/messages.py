@@ -11,7 +11,7 @@ from guards.workloads.controllers import Controller
 from guards.workloads.needs import NodeCapabilities, label_key
 from guards.workloads.pods import Pod
 
-MAX_QUOTE_CHARS = 300
+_MAX_QUOTE_CHARS = 300
 """The maximum length of a text that a message quotes from the cluster."""
 
 
@@ -24,7 +24,7 @@ def broken_pod_regression(
 ) -> Regression:
     """Return the regression for a pod that is not Ready, with a remedy for each of its stranded claims."""
     state = f"on Node {pod.node_name} is not Ready" if pod.node_name else "is not scheduled"
-    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.unhealthy_reason, MAX_QUOTE_CHARS)})"
+    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.unhealthy_reason, _MAX_QUOTE_CHARS)})"
     remedies = [_suggest_kubectl_describe("pod", pod.name, pod.namespace)]
     for claim in claims:
         text += (
@@ -39,7 +39,7 @@ def missing_daemon_regression(daemon_set: Controller, node: NodeCapabilities) ->
     """Return the regression for a DaemonSet without a pod on the new Node. Taints are a likely cause."""
     text = f"{daemon_set} has no pod on Node {node.name}"
     if node.taints:
-        text += f", which has the taints {printable(', '.join(node.taints), MAX_QUOTE_CHARS)}"
+        text += f", which has the taints {printable(', '.join(node.taints), _MAX_QUOTE_CHARS)}"
     return _controller_regression(daemon_set, text)
 
 
@@ -51,12 +51,12 @@ def missing_static_pod_regression(workload: Workload, node: NodeCapabilities) ->
 
 def missing_replica_regression(controller: Controller, problem: str) -> Regression:
     """Return the regression for a controller that has not created enough pods."""
-    cause = printable(controller.pod_creation_error, MAX_QUOTE_CHARS) or "no further pod has been created"
+    cause = printable(controller.pod_creation_error, _MAX_QUOTE_CHARS) or "no further pod has been created"
     return _controller_regression(controller, f"{controller} {problem}: {cause}")
 
 
 def lost_label_regression(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
-    text = f"Node {node.name} lacks the label {printable(label, MAX_QUOTE_CHARS)}, which {workload} required"
+    text = f"Node {node.name} lacks the label {printable(label, _MAX_QUOTE_CHARS)}, which {workload} required"
     return Regression(f"label/{label_key(label)}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
 
 

@@ -40,23 +40,23 @@ from guards.workloads.reader import WorkloadReader
 T = TypeVar("T")
 SessionFactory = Callable[[], AbstractContextManager[Client]]
 
-READ_TIMEOUT = timedelta(seconds=30)
+_READ_TIMEOUT = timedelta(seconds=30)
 REFRESH_INTERVAL = timedelta(seconds=1)
 """How often `refresh` should be called."""
-SHORT_PAUSE = timedelta(seconds=5)
+_SHORT_PAUSE = timedelta(seconds=5)
 """The time between reads of a baseline that could not be read, or of a comparison whose result is recent."""
-LONG_PAUSE = timedelta(seconds=15)
+_LONG_PAUSE = timedelta(seconds=15)
 """The time between all other reads."""
-SLOW_DOWN_AFTER = timedelta(minutes=2)
+_SLOW_DOWN_AFTER = timedelta(minutes=2)
 """Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
-WATCHED_KINDS = (DAEMON_SET, STATIC_POD)
+_WATCHED_KINDS = (DAEMON_SET, STATIC_POD)
 """What must keep working on a successor that has passed. Other pods move with each further replacement."""
 
 
 def make_session_factory(parameters: Parameters, secrets: SecretReader) -> SessionFactory:
     """Return a function that opens a session to the workload cluster, with the kubeconfig that `connect` has stored."""
     cluster = WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets)
-    return partial(cluster.session, KUBECONFIGS_SECRET, READ_TIMEOUT.total_seconds())
+    return partial(cluster.session, KUBECONFIGS_SECRET, _READ_TIMEOUT.total_seconds())
 
 
 @dataclass
@@ -129,7 +129,7 @@ class WorkloadMonitor:
         """Read the Node's baseline if that is due. A failed read is repeated sooner than a successful one."""
         previous = self._baselines.get(node)
         if previous:
-            pause = SHORT_PAUSE if previous.error else LONG_PAUSE
+            pause = _SHORT_PAUSE if previous.error else _LONG_PAUSE
             if self.clock.now() < previous.read_at + pause:
                 return
 
@@ -161,24 +161,24 @@ def _compare(
     """Return the regressions, and the restarts of the successor's DaemonSets and static pods."""
     if comparison.restart_counts is not None:
         reader = WorkloadReader(reader.client, reader.now, comparison.restart_counts)
-        watched = tuple(workload for workload in comparison.baseline.workloads if workload.kind in WATCHED_KINDS)
+        watched = tuple(workload for workload in comparison.baseline.workloads if workload.kind in _WATCHED_KINDS)
         comparison = replace(comparison, baseline=replace(comparison.baseline, workloads=watched))
     regressions = find_regressions(reader, comparison, policy)
 
     restart_counts: dict[str, int] = {}
     for pod in reader.pods_on(comparison.successor_node_name):
-        if pod.owner_kind in WATCHED_KINDS:
+        if pod.owner_kind in _WATCHED_KINDS:
             restart_counts.update(pod.restart_counts)
     return regressions, restart_counts
 
 
 def _next_read_time(reading: ComparisonReading) -> datetime:
     """Return when to repeat a comparison: soon after a change, and as soon as it can count as stable."""
-    if reading.read_at - reading.same_result_since >= SLOW_DOWN_AFTER:
-        return reading.read_at + LONG_PAUSE
+    if reading.read_at - reading.same_result_since >= _SLOW_DOWN_AFTER:
+        return reading.read_at + _LONG_PAUSE
     if reading.is_passing and not reading.is_stable:
-        return min(reading.read_at + SHORT_PAUSE, reading.same_result_since + COMPARISON_STABLE_FOR)
-    return reading.read_at + SHORT_PAUSE
+        return min(reading.read_at + _SHORT_PAUSE, reading.same_result_since + COMPARISON_STABLE_FOR)
+    return reading.read_at + _SHORT_PAUSE
 
 
 def _has_usability_changed(previous: BaselineReading, current: BaselineReading) -> bool:

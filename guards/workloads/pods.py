@@ -24,23 +24,23 @@ from guards.kube.fields import (
 from guards.kube.ports import Object
 from guards.workloads.needs import NodeRequirements, read_node_requirements
 
-BACK_OFF_RESET = timedelta(minutes=10)
+_BACK_OFF_RESET = timedelta(minutes=10)
 """How long a container must run for the kubelet to forget its crashes."""
-CRASH_LOOP_RESTARTS = 3
+_CRASH_LOOP_RESTARTS = 3
 """The restarts from which a container counts as crashing in a loop. Fewer are common while a Node starts."""
-RECOVERY_MARGIN = timedelta(seconds=20)
+_RECOVERY_MARGIN = timedelta(seconds=20)
 """By how much a container must outlast its last run to have left a crash loop."""
-RECENT_RESTART_PERIOD = timedelta(seconds=10)
+_RECENT_RESTART_PERIOD = timedelta(seconds=10)
 """How long a container counts as crashing after one of its first restarts.
 
 The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
 """
-REPEATED_CRASHES = 2
+_REPEATED_CRASHES = 2
 """The restarts from which a container on a Node that has passed counts as crashing. One can be a lost election."""
-LONG_RUN = timedelta(minutes=30)
+_LONG_RUN = timedelta(minutes=30)
 """How long such a container must have run for its restart to be unrelated to the earlier ones."""
-VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
-MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
+_VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
+_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the copy of a static pod that its kubelet keeps in the API."""
 
 
@@ -130,7 +130,7 @@ def _is_recreated(pod: Object, owner_kind: str) -> bool:
     if owner_kind in ("Pod", "Node", "Job"):  # a pod that no controller recreates, or a task that ends
         return False
     # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
-    return restart_policy == "Always" or owner_kind == VIRTUAL_MACHINE_KIND
+    return restart_policy == "Always" or owner_kind == _VIRTUAL_MACHINE_KIND
 
 
 def _owner_of(pod: Object) -> tuple[str, str]:
@@ -139,7 +139,7 @@ def _owner_of(pod: Object) -> tuple[str, str]:
     For a ReplicaSet of an Argo Rollout, return the Rollout, because each update creates another ReplicaSet.
     A static pod's owner is its manifest, which has the same name on every Node.
     """
-    if MIRROR_ANNOTATION in get_metadata_map(pod, "annotations"):
+    if _MIRROR_ANNOTATION in get_metadata_map(pod, "annotations"):
         return STATIC_POD, get_str(pod, "metadata", "name").removesuffix(f"-{get_str(pod, 'spec', 'nodeName')}")
 
     owner = get_controller_ref(pod)
@@ -188,11 +188,11 @@ def _is_crash_looping(container: Object, now: datetime) -> bool:
         return False
 
     last_uptime = last_end - last_start
-    if last_uptime >= BACK_OFF_RESET:
+    if last_uptime >= _BACK_OFF_RESET:
         return False
-    if (get_int(container, "restartCount") or 0) < CRASH_LOOP_RESTARTS:
-        return abs(now - started_at) < RECENT_RESTART_PERIOD  # the Node's clock may be ahead
-    return now - started_at < last_uptime + RECOVERY_MARGIN
+    if (get_int(container, "restartCount") or 0) < _CRASH_LOOP_RESTARTS:
+        return abs(now - started_at) < _RECENT_RESTART_PERIOD  # the Node's clock may be ahead
+    return now - started_at < last_uptime + _RECOVERY_MARGIN
 
 
 def _has_crashed_repeatedly(container: Object, now: datetime, earlier_count: int) -> bool:
@@ -203,14 +203,14 @@ def _has_crashed_repeatedly(container: Object, now: datetime, earlier_count: int
     count = get_int(container, "restartCount") or 0
     new_count = count - earlier_count if count >= earlier_count else count  # a recreated pod counts from zero
     is_stopped = get_dict(container, "state", "waiting") or get_dict(container, "state", "terminated")
-    if new_count < REPEATED_CRASHES or is_stopped:  # the pod's Ready condition covers a container that is stopped
+    if new_count < _REPEATED_CRASHES or is_stopped:  # the pod's Ready condition covers a container that is stopped
         return False
 
     last_start = get_time(container, "lastState", "terminated", "startedAt")
     last_end = get_time(container, "lastState", "terminated", "finishedAt")
     last_uptime = last_end - last_start if last_start and last_end else timedelta(0)
     uptime = now - (get_time(container, "state", "running", "startedAt") or now)
-    return last_uptime < LONG_RUN and uptime < max(BACK_OFF_RESET, last_uptime + RECOVERY_MARGIN)
+    return last_uptime < _LONG_RUN and uptime < max(_BACK_OFF_RESET, last_uptime + _RECOVERY_MARGIN)
 
 
 def _explain_status(pod: Object, crashing: list[Object]) -> str:

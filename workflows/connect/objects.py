@@ -19,11 +19,11 @@ from workflows.manifests.metadata import build_manifest, build_metadata
 
 RBAC = "rbac.authorization.k8s.io"
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
-RBAC_KINDS = tuple(
+_RBAC_KINDS = tuple(
     Kind(name, RBAC, f"{name.lower()}s", ("v1",))
     for name in ("ClusterRole", "Role", "ClusterRoleBinding", "RoleBinding")
 )
-ACCOUNT_KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *RBAC_KINDS)}
+ACCOUNT_KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *_RBAC_KINDS)}
 """In the order of creation: Kubernetes deletes a token whose ServiceAccount does not exist."""
 
 ACCESS_LABEL = f"{KEY_PREFIX}workload-access"

@@ -31,11 +31,11 @@ from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy
 from guards.storage.unguarded.reading import MARKER_KINDS, namespace_with_data, read_inventory
 from workflows.site import Cluster, Site
 
-SERVICE = Kind("Service", "", "services", ("v1",))
-DISKS_CHOICE_HINT = (
+_SERVICE = Kind("Service", "", "services", ("v1",))
+_DISKS_CHOICE_HINT = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
-MAX_CLAIMS_SHOWN = 5
+_MAX_CLAIMS_SHOWN = 5
 _LINSTOR_CONTROLLER_LABEL = "app.kubernetes.io/component=linstor-controller"
 
 _NEW_CONFIG_POLICY = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True)
@@ -69,7 +69,7 @@ class DetectedStorage:
             caveat = f" ({test_limits.rstrip('.')})" if test_limits else ""
             yield (
                 f"{entry.kind} is in use, but has no `storage` entry{caveat}. Next: add this one to the cluster, "
-                f"choose {DISKS_CHOICE_HINT}, and run `connect`\n  {format_storage_entry(entry)}"
+                f"choose {_DISKS_CHOICE_HINT}, and run `connect`\n  {format_storage_entry(entry)}"
             )
         for question in self.questions:
             lines = [f"{question.message}. Next, one of:"]
@@ -87,7 +87,7 @@ def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
         effect = "Runs hold their machines until you move the data or waive each claim"
     else:
         effect = "A replacement may erase them. Next: set preconditions.localVolumes: true"
-    return f"these claims have node-local volumes: {join_truncated(claims, MAX_CLAIMS_SHOWN)}. {effect}"
+    return f"these claims have node-local volumes: {join_truncated(claims, _MAX_CLAIMS_SHOWN)}. {effect}"
 
 
 def format_storage_entry(entry: StorageEntry) -> str:
@@ -155,7 +155,7 @@ def _linstor_namespaces(client: Client) -> set[str]:
     satellites = client.list(MARKER_KINDS[StorageKind.LINSTOR], CLUSTER_WIDE, ANY_LABELS, lambda _: None)
     if not satellites:
         return set()
-    namespaces = client.list(SERVICE, CLUSTER_WIDE, _LINSTOR_CONTROLLER_LABEL, namespace_with_data)
+    namespaces = client.list(_SERVICE, CLUSTER_WIDE, _LINSTOR_CONTROLLER_LABEL, namespace_with_data)
     # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
     return set(namespaces) or {DEFAULT_NAMESPACES[StorageKind.LINSTOR]}
 

@@ -32,7 +32,7 @@ from workflows.terminal.problem import CommandError
 WORKLOAD_LIMITS = Limits(connect_seconds=3, total_seconds=15, max_attempts=1)
 """A workload cluster is often out of reach of the operator's machine, so a request gives up soon."""
 _DEFAULT_API_PORT = 6443
-ACCESS_HINT = "pass --workload-context NAME or --workload-kubeconfig FILE"
+_ACCESS_HINT = "pass --workload-context NAME or --workload-kubeconfig FILE"
 
 
 class _Identity(NamedTuple):
@@ -104,19 +104,19 @@ class WorkloadCluster:
         try:
             secret = self.management_client.get(SECRET, self.namespace, admin_secret_name(self.name))
         except (Forbidden, NotFound) as error:
-            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
+            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
         return base64.b64decode(get_str(secret, "data", "value"))
 
     def _require_matching_node(self, client: Client, machines: set[_Identity]) -> None:
         try:
             nodes = client.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
         except KubeError as error:
-            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
+            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
         if machines.isdisjoint(nodes):
             raise CommandError(
                 Exit.REFUSED,
                 f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that "
-                f"Cluster's Machines. Next: {ACCESS_HINT} with access to {self.name}",
+                f"Cluster's Machines. Next: {_ACCESS_HINT} with access to {self.name}",
             )
 
 

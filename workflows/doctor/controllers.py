@@ -10,7 +10,7 @@ from guards.kube.ports import Object
 from workflows.holding.deployments import find_container, read_env_var, read_flag
 
 CONTROLLER_IMAGE = "workflow-controller"
-DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
+_DEFAULT_CONFIG_MAP_NAME = "workflow-controller-configmap"
 _TOP_LEVEL_HELM_VALUES = ("executor", "artifactRepository")  # Argo's Helm chart does not put these under `controller`
 _TRUE_FLAG_VALUES = ("1", "t", "true")  # the spellings that Go accepts for a boolean flag, in lower case
 
@@ -84,7 +84,7 @@ def _get_ignoring_case(settings: Object, name: str) -> object:
 def config_map_of(deployment: Object) -> tuple[str, str]:
     """Return the namespace and name of the Argo workflow controller's ConfigMap."""
     namespace = _controller_namespace(deployment)
-    name = read_flag(deployment, "configmap", image=CONTROLLER_IMAGE) or DEFAULT_CONFIG_MAP_NAME
+    name = read_flag(deployment, "configmap", image=CONTROLLER_IMAGE) or _DEFAULT_CONFIG_MAP_NAME
     return namespace, name
 
 

@@ -13,7 +13,7 @@ from guards.kube.ports import Object
 from workflows.holding.deployments import find_container
 
 SIDERO_IMAGE = "sidero-controller-manager"
-PROVIDER_LABEL = "cluster.x-k8s.io/provider"  # set by clusterctl and the Cluster API Operator
+_PROVIDER_LABEL = "cluster.x-k8s.io/provider"  # set by clusterctl and the Cluster API Operator
 _EVERY_KEY = ""
 _IMAGE_PATTERNS = (
     "workflow-controller",
@@ -50,7 +50,7 @@ def _is_dependency(deployment: Object) -> bool:
     if find_container(deployment, "argo-events"):
         # Every Sensor and EventSource runs this image too. Only the Argo Events controller's Deployment has no owner.
         return get_controller_ref(deployment) is None
-    if get_label(deployment, PROVIDER_LABEL):
+    if get_label(deployment, _PROVIDER_LABEL):
         return True
     return any(find_container(deployment, image) for image in _IMAGE_PATTERNS)
 

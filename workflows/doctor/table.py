@@ -9,14 +9,14 @@ from workflows.doctor.catalogue import CHECKS, DoctorCheck
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.terminal import program
 
-SYMBOLS = {Severity.GOOD: "✔", Severity.BAD: "✖", Severity.UNKNOWN: "⚠"}
-COLOURS = {Severity.GOOD: "green", Severity.BAD: "red", Severity.UNKNOWN: "yellow"}
-NAME_WIDTH = max(len(check.name) for check in CHECKS)
-MARGIN = " " * (len("✔ ") + NAME_WIDTH + len("  "))  # the indent of the message, after the symbol and the name
-MIN_COMMAND_INDENT = 4
-MIN_MESSAGE_COLUMNS = 20
-NO_COLOUR = ""
-MAX_CLUSTERS_SHOWN = 6
+_SYMBOLS = {Severity.GOOD: "✔", Severity.BAD: "✖", Severity.UNKNOWN: "⚠"}
+_COLOURS = {Severity.GOOD: "green", Severity.BAD: "red", Severity.UNKNOWN: "yellow"}
+_NAME_WIDTH = max(len(check.name) for check in CHECKS)
+_MARGIN = " " * (len("✔ ") + _NAME_WIDTH + len("  "))  # the indent of the message, after the symbol and the name
+_MIN_COMMAND_INDENT = 4
+_MIN_MESSAGE_COLUMNS = 20
+_NO_COLOUR = ""
+_MAX_CLUSTERS_SHOWN = 6
 MAX_MESSAGE_CHARS = 500  # much of a row's message is external text
 
 CheckResults = Iterable[tuple[DoctorCheck, ResultRow]]
@@ -31,11 +31,11 @@ def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:
         name = "" if check.name == previous_name else check.name
         previous_name = check.name
 
-        colour = COLOURS[row.severity]
+        colour = _COLOURS[row.severity]
         first_line, *more_lines = _wrap(row.message, width)
-        yield f"{SYMBOLS[row.severity]} {name:<{NAME_WIDTH}}  {first_line}", colour
+        yield f"{_SYMBOLS[row.severity]} {name:<{_NAME_WIDTH}}  {first_line}", colour
         for line in more_lines:
-            yield MARGIN + line, colour
+            yield _MARGIN + line, colour
         if row.severity is not Severity.GOOD:
             yield from _advice_lines(check, row, width)
 
@@ -43,12 +43,12 @@ def render_table(results: CheckResults, width: int) -> Iterator[ColouredLine]:
 def _advice_lines(check: DoctorCheck, row: ResultRow, width: int) -> Iterator[ColouredLine]:
     """Yield the lines below a failure or warning: the requirement, and the command to run next."""
     for line in _wrap(f"expected: {check.requirement}", width):
-        yield MARGIN + line, NO_COLOUR
+        yield _MARGIN + line, _NO_COLOUR
 
     commands = program.with_invoked_name(next_command(check, row)).split("\n")
     # A long command moves to the left, so that the terminal need not wrap it.
     spare_columns = width - max(map(len, commands))
-    margin = MARGIN[: max(MIN_COMMAND_INDENT, spare_columns)]
+    margin = _MARGIN[: max(_MIN_COMMAND_INDENT, spare_columns)]
     for command in commands:
         yield margin + command, "cyan"
 
@@ -63,13 +63,13 @@ def merge_across_clusters(results: CheckResults) -> Iterator[tuple[DoctorCheck, 
 
     for (check, row), clusters in clusters_by_row.items():
         if clusters:
-            yield check, row.for_cluster(join_truncated(clusters, MAX_CLUSTERS_SHOWN))
+            yield check, row.for_cluster(join_truncated(clusters, _MAX_CLUSTERS_SHOWN))
         else:
             yield check, row
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    columns = max(width - len(MARGIN), MIN_MESSAGE_COLUMNS)
+    columns = max(width - len(_MARGIN), _MIN_MESSAGE_COLUMNS)
     safe_text = printable(text, MAX_MESSAGE_CHARS)
     return wrap(safe_text, columns, break_long_words=False, break_on_hyphens=False)
 

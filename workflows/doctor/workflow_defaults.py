@@ -13,7 +13,7 @@ from guards.parameters import KNOBS
 from guards.shared.argo.stages import ROUNDS_TEMPLATE
 from workflows.doctor.rows import Severity
 
-HARMLESS_TEMPLATE_DEFAULTS = {
+_HARMLESS_TEMPLATE_DEFAULTS = {
     # The WorkflowTemplate overrides these.
     "activeDeadlineSeconds",
     "automountServiceAccountToken",
@@ -125,7 +125,7 @@ def _check_name_clashes(defaults: Object, workflow_template: Object) -> Iterator
 def _check_template_defaults(defaults: Object) -> Iterator[SettingEffect]:
     """Yield the effects of `templateDefaults`, which Argo merges into every step."""
     template_defaults = get_dict(defaults, "templateDefaults")
-    risky_fields = [str(key) for key in template_defaults if key not in HARMLESS_TEMPLATE_DEFAULTS]
+    risky_fields = [str(key) for key in template_defaults if key not in _HARMLESS_TEMPLATE_DEFAULTS]
     for name in sorted(risky_fields):
         if name in _FATAL_TEMPLATE_DEFAULTS:
             yield SettingEffect(Severity.BAD, f"templateDefaults.{name}", _FATAL_TEMPLATE_DEFAULTS[name])

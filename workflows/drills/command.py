@@ -28,7 +28,7 @@ examples:
 Exits with code 3 if an item fails (✖). One that was not tried (⚠) is not a pass, but does not change the exit code."""
 _COMMAND_LINE = ""
 """What `format_table_lines` gives as the result of a line that holds a command to run."""
-COLOUR_BY_RESULT = {"good": "green", "bad": "red", "unknown": "yellow", _COMMAND_LINE: "cyan"}
+_COLOUR_BY_RESULT = {"good": "green", "bad": "red", "unknown": "yellow", _COMMAND_LINE: "cyan"}
 _ROLLOUT_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if not spec.name.startswith("cluster"))
 """The run parameters that get no flag, because a drill only needs to know its cluster."""
 
@@ -66,7 +66,7 @@ def drill(
     shown_rows = [replace(row, next=program.with_invoked_name(row.next)) for row in rows]
     failed_items = [row.item for row in rows if row.result == "bad"]
     lines = format_table_lines(shown_rows, readable_width())
-    table = colour_lines((line, COLOUR_BY_RESULT[result]) for line, result in lines)
+    table = colour_lines((line, _COLOUR_BY_RESULT[result]) for line, result in lines)
 
     document = {"workflow": workflow_name, "rows": [asdict(row) for row in rows]}
     print_output(document, output, table=table, name="\n".join(failed_items))

@@ -37,12 +37,12 @@ from workflows.site.sections.installation import LEGACY_DEFAULT_IMAGE, PLACEHOLD
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
-REMOVE_NAMESPACE_ADVICE = """\
+_REMOVE_NAMESPACE_ADVICE = """\
   1. Keep your own objects in {namespace}: write metadata.namespace into each, or move them into a subfolder
      whose kustomization has that line.
   2. Remove the line from this file.
 """
-CLUSTER_OVERLAY_ADVICE = """\
+_CLUSTER_OVERLAY_ADVICE = """\
   If the Cluster is in {namespace}, set that as its `namespace` in the config file. Keep the line then: without it,
   the pools would be created anew elsewhere, and a tool that prunes would delete the present ones.
   Otherwise:
@@ -92,10 +92,10 @@ class Todo:
         """Return the steps to remove `namespace:`, ordered so that the user's own objects keep their namespace."""
         names = join_truncated(list(self.moved))
         cause = f"{self.path} is yours and sets `namespace: {self.namespace}`, which moves {names} there."
-        steps = REMOVE_NAMESPACE_ADVICE
+        steps = _REMOVE_NAMESPACE_ADVICE
         is_cluster_overlay = self.path.parent.name not in RESERVED_OVERLAYS
         if is_cluster_overlay:
-            steps = CLUSTER_OVERLAY_ADVICE + steps
+            steps = _CLUSTER_OVERLAY_ADVICE + steps
         return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=self.namespace)}"
 
 

@@ -39,29 +39,29 @@ BUNDLE_FOLDER = PurePosixPath("overlay/install")
 It is outside overlay/management, so that a GitOps tool that scans that folder does not apply the same objects twice.
 """
 
-USER_OWNED_HEADER = "# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.\n"
+_USER_OWNED_HEADER = "# Yours: `capi-rollout export` wrote it once, and from now on only says what it lacks.\n"
 
 TEMPLATE_FILE = TEMPLATE_PATH.name
 DRILL_FILE = "capi-rollout-drill-workflowtemplate.yaml"
-BACKSTOP_TEMPLATE_FILE = "capi-rollout-backstop-workflowtemplate.yaml"
-MONITORING_FILES = {
+_BACKSTOP_TEMPLATE_FILE = "capi-rollout-backstop-workflowtemplate.yaml"
+_MONITORING_FILES = {
     "PrometheusRule": "prometheus-rule-capi-rollout.yaml",
     "ConfigMap": "grafana-dashboard-capi-rollout.yaml",
 }
-BACKSTOP_FILE = "cron-workflow-capi-rollout.yaml"
+_BACKSTOP_FILE = "cron-workflow-capi-rollout.yaml"
 SETTINGS_FILE = "cluster-settings.yaml"
-TRIGGER_FILES = {
+_TRIGGER_FILES = {
     "EventBus": "event-bus-capi-rollout.yaml",
     "Sensor": "sensor-capi-rollout.yaml",
     "EventSource": "event-source-capi-rollout.yaml",
 }
 WORKER_CONFIG_FILE = "talos-config-template.yaml"
-WORKER_POOL_FILE = "machine-deployment.yaml"
+_WORKER_POOL_FILE = "machine-deployment.yaml"
 CONTROL_PLANE_FILE = "talos-control-plane.yaml"
-CLUSTER_FILES = (WORKER_CONFIG_FILE, WORKER_POOL_FILE, CONTROL_PLANE_FILE)
+CLUSTER_FILES = (WORKER_CONFIG_FILE, _WORKER_POOL_FILE, CONTROL_PLANE_FILE)
 KUSTOMIZATION_FILE = kustomize.FILE_NAMES[0]
-HEALTH_FILE = "argocd-cm-health.yaml"
-WINDOWS_FILE = "sync-windows.yaml"
+_HEALTH_FILE = "argocd-cm-health.yaml"
+_WINDOWS_FILE = "sync-windows.yaml"
 FULLY_GENERATED_FOLDERS = ("capi-rollout", "argo-cd")
 """The exported folders whose kustomization file is overwritten by every `export`. Users have no reason to edit it."""
 
@@ -113,7 +113,7 @@ def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
     cluster.
     """
     by_folder = [("argo-workflows", _argo_kustomization(site, with_drill=True)), *_cluster_kustomizations(site)]
-    return {_kustomization_path(folder): USER_OWNED_HEADER + yamls.dump(content) for folder, content in by_folder}
+    return {_kustomization_path(folder): _USER_OWNED_HEADER + yamls.dump(content) for folder, content in by_folder}
 
 
 def exported_folders(site: Site) -> tuple[PurePosixPath, ...]:
@@ -131,9 +131,9 @@ def _build_files(site: Site) -> Iterator[_File]:
     for cluster in site.clusters:
         yield from _cluster_files(cluster, site.adapter_of(cluster))
 
-    yield f"argo-cd/{HEALTH_FILE}", [argocd.health_patch(health.build_health_checks(site))]
+    yield f"argo-cd/{_HEALTH_FILE}", [argocd.health_patch(health.build_health_checks(site))]
     if site.windows:
-        yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows_patch(site.windows)]
+        yield f"argo-cd/{_WINDOWS_FILE}", [argocd.sync_windows_patch(site.windows)]
 
     for folder, content in _build_kustomizations(site, rollout_files, with_drill=True):
         if folder in FULLY_GENERATED_FOLDERS:
@@ -164,7 +164,7 @@ def _argo_workflows_files(site: Site) -> Iterator[_File]:
     yield f"{folder}/{TEMPLATE_FILE}", [template.build_run_template(site, hook_templates)]
     yield f"{folder}/{DRILL_FILE}", [template.build_drill_template(site, hook_templates)]
     if site.backstop:
-        yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
+        yield f"{folder}/{_BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
     yield f"{folder}/{kustomize.CONFIGURATION_FILE}", [kustomize.transformer_config(site)]
     if site.secrets:
         yield f"{folder}/{kustomize.SECRET_GENERATOR_FILE}", [kustomize.secret_generator(site)]
@@ -180,11 +180,11 @@ def _capi_rollout_files(site: Site) -> Iterator[_File]:
     if config_maps := settings.config_maps(site):
         yield f"capi-rollout/{SETTINGS_FILE}", config_maps
 
-    yield from _files_by_kind(TRIGGER_FILES, trigger(site))
+    yield from _files_by_kind(_TRIGGER_FILES, trigger(site))
     if site.backstop:
-        yield f"capi-rollout/{BACKSTOP_FILE}", [backstop.cron_workflow(site)]
+        yield f"capi-rollout/{_BACKSTOP_FILE}", [backstop.cron_workflow(site)]
     if site.monitoring:
-        yield from _files_by_kind(MONITORING_FILES, monitoring.build_manifests(site))
+        yield from _files_by_kind(_MONITORING_FILES, monitoring.build_manifests(site))
 
 
 def _files_by_kind(file_name_by_kind: dict[str, str], documents: Iterable[Manifest]) -> Iterator[_File]:
@@ -203,7 +203,7 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
     control_plane = pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)
 
     yield f"{cluster.overlay}/{WORKER_CONFIG_FILE}", worker_configs
-    yield f"{cluster.overlay}/{WORKER_POOL_FILE}", worker_pools
+    yield f"{cluster.overlay}/{_WORKER_POOL_FILE}", worker_pools
     yield f"{cluster.overlay}/{CONTROL_PLANE_FILE}", [control_plane]
 
 
@@ -219,13 +219,13 @@ def _build_kustomizations(
     resources = (PurePosixPath(path).name for path in rollout_files)
     yield "capi-rollout", kustomize.kustomization(*resources)
     yield from _cluster_kustomizations(site)
-    yield "argo-cd", kustomize.patch_component(HEALTH_FILE)
+    yield "argo-cd", kustomize.patch_component(_HEALTH_FILE)
 
 
 def _argo_kustomization(site: Site, *, with_drill: bool) -> Manifest:
     templates = [TEMPLATE_FILE]
     if site.backstop:
-        templates.append(BACKSTOP_TEMPLATE_FILE)
+        templates.append(_BACKSTOP_TEMPLATE_FILE)
     if with_drill:
         templates.append(DRILL_FILE)
     return kustomize.template_kustomization(site, *templates)

@@ -29,8 +29,8 @@ from workflows.yamls.reading import InvalidYaml
 
 _MAX_NAMED_POOLS = 3
 
-MAX_POOL_BYTES = MIB  # the limit of the Secret that stores a machine's configuration
-MAX_ANNOTATION_BYTES = 256 * 1024  # client-side apply copies the whole object into an annotation
+_MAX_POOL_BYTES = MIB  # the limit of the Secret that stores a machine's configuration
+_MAX_ANNOTATION_BYTES = 256 * 1024  # client-side apply copies the whole object into an annotation
 
 ExportedPatchReader = Callable[[Cluster, Pool], Sequence[str] | None]
 """A function that returns a pool's patches from the existing overlay, or None if the pool is not there."""
@@ -146,13 +146,13 @@ def _check_size(patches: _PoolPatches, findings: _PatchFindings) -> None:
     pool = patches.pool
     largest = max(patches.sources, key=lambda source: len(source.text))
     size = sum(len(text.encode()) for text in pool.strategic_patches)
-    if size > MAX_POOL_BYTES:
+    if size > _MAX_POOL_BYTES:
         text = (
             f"the pool's patches are too large: {size:,} bytes, and a machine configuration must fit a Secret of 1 MiB."
             " Load large manifests with cluster.extraManifests"
         )
         findings.add(pool, largest.place, text)
-    elif len(json.dumps(pool.strategic_patches)) > MAX_ANNOTATION_BYTES:
+    elif len(json.dumps(pool.strategic_patches)) > _MAX_ANNOTATION_BYTES:
         text = "the pool's patches exceed 256 KiB, too large for client-side apply: use server-side apply"
         findings.add(pool, largest.place, text, error=False)
 

@@ -12,7 +12,7 @@ from workflows.site import Site
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER
 
-CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
+_CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
 """The content hash at the end of a TalosConfigTemplate's name."""
 
 
@@ -64,6 +64,6 @@ def _split_by_pool(text: str) -> dict[str, str]:
         manifest = yamls.load(document)
         name = manifest["metadata"]["name"]
         if manifest["kind"] == "TalosConfigTemplate":
-            name = CONTENT_HASH.sub("", name)
+            name = _CONTENT_HASH.sub("", name)
         documents[name] = document
     return documents

@@ -14,7 +14,7 @@ from workflows.site import Cluster, ControlPlane, Pool, Site
 from workflows.site.patches import PatchSource
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
-CONFIG_FILE_LOCATION = SourceLocation("", 0)
+_CONFIG_FILE_LOCATION = SourceLocation("", 0)
 """The location of a key of the config file. Only patches keep their lines, so findings name the pool instead."""
 
 
@@ -52,17 +52,17 @@ def build_successor(
         config_path = ("spec", "template", "spec")
 
     user_patches = _UserPatches(patches)
-    config_spec = dict(to_node(bootstrap_manifest, CONFIG_FILE_LOCATION).entries(*config_path))
+    config_spec = dict(to_node(bootstrap_manifest, _CONFIG_FILE_LOCATION).entries(*config_path))
     if patches:
-        config_spec["strategicPatches"] = YamlNode(user_patches.nodes, CONFIG_FILE_LOCATION)
+        config_spec["strategicPatches"] = YamlNode(user_patches.nodes, _CONFIG_FILE_LOCATION)
 
-    pool_spec = to_node(pool_manifest["spec"], CONFIG_FILE_LOCATION)
-    bootstrap_spec = YamlNode(config_spec, CONFIG_FILE_LOCATION)
+    pool_spec = to_node(pool_manifest["spec"], _CONFIG_FILE_LOCATION)
+    bootstrap_spec = YamlNode(config_spec, _CONFIG_FILE_LOCATION)
     is_control_plane = isinstance(pool, ControlPlane)
     successor = Successor(
         pool=ConfigObject(pool_manifest["kind"], pool.name, pool_spec),
         is_control_plane=is_control_plane,
-        version=YamlNode(pool.version, CONFIG_FILE_LOCATION),
+        version=YamlNode(pool.version, _CONFIG_FILE_LOCATION),
         bootstrap_kind=talos.bootstrap.name,
         bootstrap=ConfigObject(bootstrap_manifest["kind"], bootstrap_manifest["metadata"]["name"], bootstrap_spec),
         infrastructure_kind=cluster.infrastructure[0].templates,

@@ -35,7 +35,7 @@ from workflows.terminal import shell
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
-MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
+_MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""
 _HELM_HINT = "`--helm` does it with helm on PATH"
 _CHART_ENTRY = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
@@ -158,7 +158,7 @@ class Charts:
 def _render_failure(folder: str, release: ChartRelease | None, place: SourceLocation, error: str) -> VerifyFinding:
     """Return an error, or only a warning if the chart lacks its dependencies or needs values from elsewhere."""
     template_command = f"helm template {shell.quote_path(folder)}"
-    if MISSING_DEPENDENCY_ERROR in error:
+    if _MISSING_DEPENDENCY_ERROR in error:
         text = f"the chart {folder} needs charts that are not in this tree, its objects are not verified"
         command = f"helm dependency build {shell.quote_path(folder)}"
         return make_warning("unread", place.path, place, text, next=command)

@@ -34,7 +34,7 @@ from workflows.gitops.tree import BUILD_OPTIONS_KEY, CLUSTERCTL_VARIABLE, Tree, 
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.manifests.metadata import SYNC_WAVE
 
-NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
+_NO_LOAD_RESTRICTIONS = "LoadRestrictionsNone"
 """The option with which kustomize may read files outside a kustomization's folder."""
 
 
@@ -69,7 +69,7 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
 
     # Argo CD keeps the load restrictions unless its settings lift them. Flux always lifts them.
     build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
-    restricted = not any(NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
+    restricted = not any(_NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
     kustomize_command = fallback.find_build_command(root)
     context = RenderContext(
         document_cache=document_cache,

@@ -26,15 +26,15 @@ K = TypeVar("K")
 T = TypeVar("T")
 
 FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
-FLUX_HELM_GROUP = "helm.toolkit.fluxcd.io"
+_FLUX_HELM_GROUP = "helm.toolkit.fluxcd.io"
 FLUX_SOURCE_GROUP = "source.toolkit.fluxcd.io"
-MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
+_MACHINE_KINDS = ("MachineDeployment", "MachinePool", "MachineSet", "Machine")
 
 APPLIER_KINDS = {
     (ARGO_GROUP, "Application"),
     (ARGO_GROUP, "ApplicationSet"),
     (FLUX_KUSTOMIZE_GROUP, "Kustomization"),
-    (FLUX_HELM_GROUP, "HelmRelease"),
+    (_FLUX_HELM_GROUP, "HelmRelease"),
 }
 """The (group, kind) pairs of the Argo CD and Flux objects that apply other objects."""
 
@@ -143,7 +143,7 @@ class Object:
     @property
     def is_machine_kind(self) -> bool:
         """Return whether this is a Cluster API Machine, or a set of them such as a MachineSet."""
-        return self.group == CLUSTER.group and self.kind in MACHINE_KINDS
+        return self.group == CLUSTER.group and self.kind in _MACHINE_KINDS
 
     @property
     def is_host(self) -> bool:

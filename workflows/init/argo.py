@@ -20,8 +20,8 @@ from workflows.manifests.metadata import PART_OF_LABELS
 from workflows.sensor import TRIGGER_NAME, runs_namespace
 from workflows.site import EventBus
 
-USUAL_NAMESPACE = "argo-events"
-NO_EVENTS_CONSEQUENCE = (
+_USUAL_NAMESPACE = "argo-events"
+_NO_EVENTS_CONSEQUENCE = (
     "so a control-plane commit waits up to ten minutes for the backstop, or for: capi-rollout submit"
 )
 
@@ -102,7 +102,7 @@ def _choose_event_bus(client: Client, controllers: list[Object], argo_namespace:
     try:
         local_buses = _list_bus_names(client, argo_namespace)
     except NotServed:
-        return None, f"Argo Events is not installed, {NO_EVENTS_CONSEQUENCE}"
+        return None, f"Argo Events is not installed, {_NO_EVENTS_CONSEQUENCE}"
     if local_buses:
         return EventBus(name=_choose_bus(local_buses[argo_namespace])), ""
 
@@ -112,14 +112,14 @@ def _choose_event_bus(client: Client, controllers: list[Object], argo_namespace:
         all_buses = {}
     # Whoever can create a pod in the Sensor's namespace can use its ServiceAccount to start runs. So a bus in an
     # application's namespace is never chosen, and only mentioned in the note.
-    trusted_namespaces = [*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE]
+    trusted_namespaces = [*_namespaces_of_argo_events(controllers), _USUAL_NAMESPACE]
     for namespace in trusted_namespaces:
         if namespace in all_buses and not find_other_installation(client, namespace, argo_namespace):
             bus = EventBus(name=_choose_bus(all_buses[namespace]), namespace=namespace)
             note = f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}"
             return bus, f"{note}; runs, in {argo_namespace}."
 
-    note = f"Namespace {argo_namespace} has no EventBus, {NO_EVENTS_CONSEQUENCE}"
+    note = f"Namespace {argo_namespace} has no EventBus, {_NO_EVENTS_CONSEQUENCE}"
     if all_buses:
         setting = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
         note += f"\nTo use a bus in {join_truncated(sorted(all_buses))}, set in the config file: {setting}"

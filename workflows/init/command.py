@@ -35,14 +35,14 @@ if TYPE_CHECKING:
     from workflows.init.found import Cluster
     from workflows.site import Image
 
-EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
-OFFLINE_EXAMPLE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine --provider talos"
+_EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
+_OFFLINE_EXAMPLE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine --provider talos"
 EXAMPLES = f"""\b
 examples:
-  capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
+  capi-rollout init --image {_EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
-  {OFFLINE_EXAMPLE}   offline"""
-ASSUMED_PROVIDER_WARNING = (
+  {_OFFLINE_EXAMPLE}   offline"""
+_ASSUMED_PROVIDER_WARNING = (
     "warning: without --provider, controlPlaneProvider is assumed to be talos. With any other provider, the gate would "
     "NOT hold the control plane: correct that key before you export (docs/providers.md)"
 )
@@ -101,7 +101,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     draft = config_file.ConfigDraft(site, _choose_image(image), secrets)
 
     if machines is None:
-        with connect_management_cluster(kubeconfig, context, OFFLINE_EXAMPLE) as client:
+        with connect_management_cluster(kubeconfig, context, _OFFLINE_EXAMPLE) as client:
             config = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
     else:
         offline_cluster = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
@@ -168,7 +168,7 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
     notes: tuple[str, ...] = ()
     if not provider:
         provider = registry.DEFAULT_PROVIDER
-        notes = (ASSUMED_PROVIDER_WARNING,)
+        notes = (_ASSUMED_PROVIDER_WARNING,)
     if provider not in registry.PROVIDERS:
         raise CommandError(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
 

@@ -27,8 +27,8 @@ from workflows.terminal.notes import ClusterNote, merge_notes
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
-MAX_THREADS = 16
-UNREACHABLE_NOTE = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
+_MAX_THREADS = 16
+_UNREACHABLE_NOTE = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
 WorkloadAccess = tuple[str | None, str | None]
 """The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
@@ -113,7 +113,7 @@ def choose_clusters(
     if not clusters:
         subject = f"Cluster {cluster_name}" if cluster_name else "Cluster"
         raise CommandError(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
-    with ThreadPoolExecutor(MAX_THREADS) as threads:
+    with ThreadPoolExecutor(_MAX_THREADS) as threads:
         return list(threads.map(partial(_detect_storage, client, access), clusters))
 
 
@@ -125,7 +125,7 @@ def _detect_storage(management_client: Client, access: WorkloadAccess, cluster: 
         with WorkloadCluster(management_client, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)
     except (KubeError, CommandError):
-        return replace(cluster, notes=(*cluster.notes, UNREACHABLE_NOTE))
+        return replace(cluster, notes=(*cluster.notes, _UNREACHABLE_NOTE))
     return replace(
         cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))
     )

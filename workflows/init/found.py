@@ -40,12 +40,12 @@ from workflows.site.sections.installation import EventBus
 from workflows.terminal.notes import ClusterNote
 from workflows.yamls import plain as yamls
 
-WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
+_WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
 
 _MIN_CONTROL_PLANE_REPLICAS = 3  # with fewer members, etcd has no quorum while one of them is down
 
-TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"
-TOPOLOGY_POOL_LABEL = "topology.cluster.x-k8s.io/deployment-name"
+_TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"
+_TOPOLOGY_POOL_LABEL = "topology.cluster.x-k8s.io/deployment-name"
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ class _ClusterReader:
             return _unsupported_cluster(namespace, name, reason)
 
         exempt = self._exemptions.get((namespace, name), Exempt())
-        templates = [parse_reference(pool, *WORKER_TEMPLATE_PATH) for pool in worker_pools]
+        templates = [parse_reference(pool, *_WORKER_TEMPLATE_PATH) for pool in worker_pools]
         if adapter is None:  # the control plane is unsupported, so runs supervise only the workers
             return self._describe_workers_only(live_cluster, worker_pools, templates, exempt)
 
@@ -348,7 +348,7 @@ def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: O
 
     The place is a phrase that completes "until ... has", such as "its manifest".
     """
-    if not get_dict(cluster, "spec", "topology") or get_label(pool, TOPOLOGY_OWNED_LABEL) is None:
+    if not get_dict(cluster, "spec", "topology") or get_label(pool, _TOPOLOGY_OWNED_LABEL) is None:
         return "its manifest", edit
 
     # The topology controller would revert an edit of the pool itself.
@@ -356,7 +356,7 @@ def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: O
         template_name = get_annotation(pool, CLONED_FROM_NAME) or ""
         template = f"{adapter.template} {template_name}".strip()
         return f"its ClusterClass refers to a copy of {template} that", _nest(("spec", "template"), edit)
-    entry = {"name": get_label(pool, TOPOLOGY_POOL_LABEL), **edit["spec"]}
+    entry = {"name": get_label(pool, _TOPOLOGY_POOL_LABEL), **edit["spec"]}
     return "its entry in the Cluster", _nest(("spec", "topology", "workers"), {"machineDeployments": [entry]})
 
 

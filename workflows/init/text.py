@@ -15,7 +15,7 @@ from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
 # The field widths, as in `{namespace:<15}`, align the comments of the written file.
-CONFIG_TEMPLATE = """\
+_CONFIG_TEMPLATE = """\
 # yaml-language-server: $schema={schema}
 # `capi-rollout export` generates overlay/ from this file. `capi-rollout install` also applies it.
 # Optional keys: docs/configuration.md. Paths under docs/ are in the repository that you installed from.
@@ -68,14 +68,14 @@ BACKSTOP_NOTE = (
 NO_NOTIFY_WARNING = (
     "warning: nobody would be notified when a rollout fails or waits. Set `notify` in the file (docs/alerts.md)."
 )
-HOSTS_LINE = (
+_HOSTS_LINE = (
     "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
 )
-PULL_SECRETS_SECTION = """\
+_PULL_SECRETS_SECTION = """\
 podTemplate:
   imagePullSecrets: {}  # in argo.namespace
 """
-REBOOTS_SECTION = """\
+_REBOOTS_SECTION = """\
 hosts:
   rebootFreed: false         # true: reboot a freed host without a BMC, so that Sidero wipes it: docs/hosts.md
 
@@ -112,11 +112,11 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     if sync_period:
         sync_period_line = f"syncPeriod: {format_duration(sync_period)}"
 
-    return CONFIG_TEMPLATE.format(
+    return _CONFIG_TEMPLATE.format(
         pull_secrets_section=_render_pull_secrets(pull_secrets),
-        reboots_section=REBOOTS_SECTION if uses_sidero else "",
+        reboots_section=_REBOOTS_SECTION if uses_sidero else "",
         schema=SCHEMA_FILE,
-        hosts_line=HOSTS_LINE if has_host_inventory else "",
+        hosts_line=_HOSTS_LINE if has_host_inventory else "",
         namespace=json.dumps(argo.namespace),
         instance_line=instance_line,
         image=image,
@@ -135,7 +135,7 @@ def _render_pull_secrets(names: Sequence[str]) -> str:
     if not names:
         return ""
     references = [{"name": name} for name in names]
-    return PULL_SECRETS_SECTION.format(json.dumps(references))
+    return _PULL_SECRETS_SECTION.format(json.dumps(references))
 
 
 def _render_bus(bus: EventBus) -> str:

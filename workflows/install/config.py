@@ -31,7 +31,7 @@ from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
-NO_IMAGE_MESSAGE = """\
+_NO_IMAGE_MESSAGE = """\
 this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one \
 for the architectures of the management cluster's Nodes (docs/install.md), and repeat this command with --image"""
 
@@ -63,7 +63,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     """Return the config that `init` would write, with the step that writes it."""
     step_image = flags.image or image.read_released_image()
     if step_image is None:
-        raise CommandError(Exit.USAGE, NO_IMAGE_MESSAGE)
+        raise CommandError(Exit.USAGE, _NO_IMAGE_MESSAGE)
 
     clusters = config_file.choose_clusters(client, controllers, flags.cluster_name, flags.workload_access)
     argo_settings = argo.detect_settings(client, controllers, flags.namespace)

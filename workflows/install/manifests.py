@@ -27,7 +27,7 @@ from workflows.terminal.console import print_message
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
-KUBECTL_TIMEOUT_SECONDS = 300  # after which kubectl counts as hung
+_KUBECTL_TIMEOUT_SECONDS = 300  # after which kubectl counts as hung
 
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:
@@ -147,11 +147,11 @@ def _run_kubectl(arguments: list[str], stdin: str = "") -> str:
             capture_output=True,
             encoding="utf-8",
             errors="replace",
-            timeout=KUBECTL_TIMEOUT_SECONDS,
+            timeout=_KUBECTL_TIMEOUT_SECONDS,
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        message = f"{shlex.join(command)} has not finished after {KUBECTL_TIMEOUT_SECONDS} s"
+        message = f"{shlex.join(command)} has not finished after {_KUBECTL_TIMEOUT_SECONDS} s"
         raise CommandError(Exit.TIMED_OUT, message) from error
 
     if process.stderr:

@@ -16,7 +16,7 @@ from workflows.site import Site
 
 INSTALLED_FOLDERS = (OVERLAY_ROOT / "argo-workflows", OVERLAY_ROOT / "capi-rollout")
 """The exported folders that hold the orchestrator's own objects."""
-MAX_NAMES_PER_LINE = 12
+_MAX_NAMES_PER_LINE = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,4 +91,4 @@ def summarize_by_kind(references: Iterable[ObjectReference]) -> Iterator[str]:
     for reference in references:
         names_by_kind.setdefault(reference.kind, []).append(str(reference))
     for kind, names in names_by_kind.items():
-        yield f"{kind} {join_truncated(names, MAX_NAMES_PER_LINE)}"
+        yield f"{kind} {join_truncated(names, _MAX_NAMES_PER_LINE)}"

@@ -26,12 +26,12 @@ from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError
 
-ACTIVE_SELECTOR = "workflows.argoproj.io/completed!=true"
-GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
-ROLE_BINDING = Kind("RoleBinding", "rbac.authorization.k8s.io", "rolebindings", ("v1",))
-DELETE_ATTEMPTS = 5
-PERMIT_CRD = ObjectReference(f"{CRD.group}/v1", CRD.name, ALL_NAMESPACES, crd.NAME)
-GATE_REMOVAL_WARNINGS = (
+_ACTIVE_SELECTOR = "workflows.argoproj.io/completed!=true"
+_GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
+_ROLE_BINDING = Kind("RoleBinding", "rbac.authorization.k8s.io", "rolebindings", ("v1",))
+_DELETE_ATTEMPTS = 5
+_PERMIT_CRD = ObjectReference(f"{CRD.group}/v1", CRD.name, ALL_NAMESPACES, crd.NAME)
+_GATE_REMOVAL_WARNINGS = (
     "From then on, nothing holds a rollout, and the next sync applies whatever `protect` has rejected.",
     "If Argo CD or Flux applies the orchestrator's folders, stop that first, or it restores them.",
 )
@@ -57,7 +57,7 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
     if gate_objects:
         remove = partial(_remove_gate, client, site, gate_objects)
         steps.append(
-            InstallStep("Remove the gate", remove, _describe_deletions(gate_objects), warnings=GATE_REMOVAL_WARNINGS)
+            InstallStep("Remove the gate", remove, _describe_deletions(gate_objects), warnings=_GATE_REMOVAL_WARNINGS)
         )
 
     other_objects = [reference for reference in _list_other_objects(client, site) if reference not in backstop_objects]
@@ -70,7 +70,7 @@ def plan_uninstall(client: Client, site: Site, route: access.WorkloadRoute | Non
 
     if not foreign_permits:  # installations share the CRD and the controllers
         steps += sync_period.plan_sync_period_restore(client, management.list_deployments(client))
-        if objects.get_if_exists(client, PERMIT_CRD):
+        if objects.get_if_exists(client, _PERMIT_CRD):
             steps.append(InstallStep(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
     return steps
 
@@ -95,7 +95,7 @@ def _require_idle(client: Client, site: Site) -> None:
     for cluster in site.clusters:
         target = gates.cluster_target(site, cluster)
         name = f"{cluster.namespace}/{cluster.name}"
-        selector = f"{run_label_selector(target.parameters)},{ACTIVE_SELECTOR}"
+        selector = f"{run_label_selector(target.parameters)},{_ACTIVE_SELECTOR}"
         runs = objects.list_by_label(client, WORKFLOW, target.namespace, selector)
         if runs:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
@@ -113,7 +113,7 @@ def _list_backstop_objects(client: Client, site: Site) -> list[ObjectReference]:
     run_namespace = site.argo.namespace
     references = objects.list_by_label(client, CRON_WORKFLOW, run_namespace, gates.PART_OF_SELECTOR)
     for namespace in dict.fromkeys((run_namespace, *site.namespaces)):
-        references += objects.list_by_label(client, ROLE_BINDING, namespace, gates.PART_OF_SELECTOR)
+        references += objects.list_by_label(client, _ROLE_BINDING, namespace, gates.PART_OF_SELECTOR)
     backstop_objects = [reference for reference in references if reference.name.startswith(BACKSTOP_NAME)]
 
     pass_selector = f"workflows.argoproj.io/cron-workflow={BACKSTOP_NAME}"
@@ -163,7 +163,7 @@ def _list_other_objects(client: Client, site: Site) -> list[ObjectReference]:
     the Roles that its runs need.
     """
     exported = objects.list_exported(site)
-    candidates = [reference for reference in exported if reference.kind not in GATE_KINDS]
+    candidates = [reference for reference in exported if reference.kind not in _GATE_KINDS]
     candidates.reverse()
     runs = []
     for cluster in site.clusters:
@@ -200,7 +200,7 @@ def _delete_all(client: Client, references: list[ObjectReference]) -> None:
 
 
 def _delete_with_retries(client: Client, reference: ObjectReference) -> None:
-    for _ in range(DELETE_ATTEMPTS - 1):
+    for _ in range(_DELETE_ATTEMPTS - 1):
         with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
             _delete_once(client, reference)
             return
@@ -222,4 +222,4 @@ def _delete_crd(client: Client) -> None:
     permits = objects.list_by_label(client, ROLLOUT_PERMIT, ALL_NAMESPACES, labels="")
     if permits:
         raise CommandError(Exit.REFUSED, f"the CRD is in use by RolloutPermit {permits[0]}, and stays")
-    _delete_all(client, [PERMIT_CRD])
+    _delete_all(client, [_PERMIT_CRD])

@@ -35,14 +35,14 @@ from workflows.template import build as build_template
 from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.problem import CommandError
 
-ARGO_MANIFEST_URL = (
+_ARGO_MANIFEST_URL = (
     f"https://github.com/argoproj/argo-workflows/releases/download/v{format_version(ARGO_RELEASES[-1])}/install.yaml"
 )
-NO_ARGO_MESSAGE = f"""\
+_NO_ARGO_MESSAGE = f"""\
 Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
   kubectl create namespace argo
-  kubectl apply --server-side -n argo -f {ARGO_MANIFEST_URL}"""
-OLD_KUBERNETES_MESSAGE = (
+  kubectl apply --server-side -n argo -f {_ARGO_MANIFEST_URL}"""
+_OLD_KUBERNETES_MESSAGE = (
     "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
     "Next: upgrade it, or turn off `enforce` in the config file"
 )
@@ -69,7 +69,7 @@ def plan_install(
     """
     client.served_version(CLUSTER)  # raises if Cluster API is not installed
     if not management.has_argo(client):
-        raise CommandError(Exit.REFUSED, NO_ARGO_MESSAGE)
+        raise CommandError(Exit.REFUSED, _NO_ARGO_MESSAGE)
 
     controllers = management.list_deployments(client)
     if flags.config_path.exists():
@@ -115,7 +115,7 @@ def _require_installable(
     facts_before_connecting = access.postpone_access_checks(facts, site.enforced)
     version_warnings = _require_supported_versions(facts_before_connecting, flags.config_path)
     if site.enforced and not management.supports_admission_policies(client):
-        raise CommandError(Exit.REFUSED, OLD_KUBERNETES_MESSAGE)
+        raise CommandError(Exit.REFUSED, _OLD_KUBERNETES_MESSAGE)
 
     gate_warnings = gates.require_safe_apply(client, facts)
     _require_namespaces(client, site, flags, connects=connects)

@@ -10,7 +10,7 @@ from workflows.terminal.console import print_message
 from workflows.terminal.notes import Note, merge_notes
 from workflows.terminal.problem import CommandError
 
-DETAIL_WIDTH = 116
+_DETAIL_WIDTH = 116
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,5 +48,5 @@ def confirm_and_run(steps: Sequence[InstallStep], notes: Iterable[Note], *, yes:
 
 
 def _print_indented(text: str) -> None:
-    lines = wrap(text, DETAIL_WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    lines = wrap(text, _DETAIL_WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
     print_message("\n".join(f"   {line}" for line in lines))

@@ -36,9 +36,9 @@ from workflows.site import Site
 
 PREVIOUS_PERIOD_ANNOTATION = f"{KEY_PREFIX}previous-sync-period"
 """The annotation that marks a changed holder. Its value is the period to restore."""
-NO_PREVIOUS_PERIOD = ""
+_NO_PREVIOUS_PERIOD = ""
 """The annotation's value if removing our setting is enough, as it always is for a Deployment."""
-SHORT_PERIOD_FLAG = f"{SYNC_PERIOD_FLAG}={RECOMMENDED_PERIOD}"
+_SHORT_PERIOD_FLAG = f"{SYNC_PERIOD_FLAG}={RECOMMENDED_PERIOD}"
 _SHORT_PERIOD_SPELLINGS = (RECOMMENDED_PERIOD, f"{RECOMMENDED_PERIOD}0s")
 """Go writes the duration `1m` as `1m0s`, so a provider object can have either."""
 OPERATOR_WAIT_SECONDS = 30
@@ -110,8 +110,8 @@ def with_short_period(holder: Object, image: str) -> Object:
     updated = deepcopy(holder)
     annotations = updated["metadata"].setdefault("annotations", {})
     if container := find_container(updated, image):  # a Deployment
-        container["args"] = [*container.get("args", []), SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
-        annotations[PREVIOUS_PERIOD_ANNOTATION] = NO_PREVIOUS_PERIOD
+        container["args"] = [*container.get("args", []), _SHORT_PERIOD_FLAG]  # the last of a repeated flag wins
+        annotations[PREVIOUS_PERIOD_ANNOTATION] = _NO_PREVIOUS_PERIOD
     else:  # a provider object
         manager = get_dict(updated, "spec", "manager")  # the Operator's chart can omit a provider's whole spec
         annotations[PREVIOUS_PERIOD_ANNOTATION] = _period_to_restore(manager, annotations)
@@ -123,7 +123,7 @@ def _period_to_restore(manager: Object, annotations: Object) -> object:
     """Return the period that an earlier `install` has recorded, or else the provider's current one."""
     if period := _period_in_additional_args(manager):
         return annotations.get(PREVIOUS_PERIOD_ANNOTATION) or period
-    return annotations.get(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", NO_PREVIOUS_PERIOD))
+    return annotations.get(PREVIOUS_PERIOD_ANNOTATION, manager.get("syncPeriod", _NO_PREVIOUS_PERIOD))
 
 
 def _shortened_manager(manager: Object) -> Object:
@@ -141,10 +141,10 @@ def with_previous_period(holder: Object, image: str) -> Object:
     """Undo `with_short_period`. A period that somebody has set since then stays."""
     updated = deepcopy(holder)
     annotations = updated["metadata"].get("annotations", {})
-    previous_period = annotations.pop(PREVIOUS_PERIOD_ANNOTATION, NO_PREVIOUS_PERIOD)
+    previous_period = annotations.pop(PREVIOUS_PERIOD_ANNOTATION, _NO_PREVIOUS_PERIOD)
     manager = updated.get("spec", {}).get("manager", {})
     if container := find_container(updated, image):  # a Deployment
-        container["args"] = [argument for argument in container.get("args", []) if argument != SHORT_PERIOD_FLAG]
+        container["args"] = [argument for argument in container.get("args", []) if argument != _SHORT_PERIOD_FLAG]
     elif manager:  # a provider object
         updated["spec"]["manager"] = _restored_manager(manager, previous_period)
     return updated

@@ -27,9 +27,9 @@ from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, read_policy
 from workflows.live.gate import exempt_deployment_names, is_gate_active
 
-MACHINE_POOL = "MachinePool"
+_MACHINE_POOL = "MachinePool"
 _NO_NAMESPACE = ""  # for a cluster-scoped object, or to list all namespaces
-EVIDENCE_TTL = timedelta(minutes=5)
+_EVIDENCE_TTL = timedelta(minutes=5)
 """How long `watch` reuses the evidence. While a gap contradicts the config, it is read at every poll."""
 
 
@@ -47,7 +47,7 @@ class GapReader:
 
     def find_gaps(self, snapshot: Snapshot) -> tuple[GateGap, ...]:
         """Return the pools that the gate does not hold. The caller must have checked that the policy is active."""
-        is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_TTL
+        is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < _EVIDENCE_TTL
         if self._evidence is None or not is_fresh:
             self._evidence = self._read_evidence(snapshot)
             self._read_at = snapshot.taken_at
@@ -79,7 +79,7 @@ class GapReader:
         for name in exempt_deployment_names(self.parameters):
             yield GatedPool(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
         for name in self._machine_pool_names:
-            yield GatedPool(MACHINE_POOL, name, Scope.WORKERS)
+            yield GatedPool(_MACHINE_POOL, name, Scope.WORKERS)
 
     def _read_evidence(self, snapshot: Snapshot) -> GateEvidence:
         """Read the policy, the Machines and the provider's controller. A part that cannot be read is left out."""
@@ -89,7 +89,7 @@ class GapReader:
 
         evidence = self._read_policy_evidence(namespace, name)
         with self._tolerate_read_errors("MachinePools"):
-            kind = self.cluster.discovered(CAPI_GROUP, MACHINE_POOL)
+            kind = self.cluster.discovered(CAPI_GROUP, _MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, cluster_selector, lambda pool: get_str(pool, "metadata", "name"))
             self._machine_pool_names = tuple(pools)
         provider = self._choose_provider(snapshot, evidence)

@@ -21,7 +21,7 @@ from guards.core.verdict import Wait
 from guards.shared.preconditions import parse_probes
 from workflows.live.run import Run
 
-UNKNOWN_UNTIL_RUN = "unknown until a run evaluates it"
+_UNKNOWN_UNTIL_RUN = "unknown until a run evaluates it"
 
 
 def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
@@ -121,17 +121,17 @@ def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
     not conclude that the check is failing.
     """
     if wait.rule == "check":
-        return replace(wait, reason=f"whether {wait.awaited_description} passes is {UNKNOWN_UNTIL_RUN}", remedies=())
+        return replace(wait, reason=f"whether {wait.awaited_description} passes is {_UNKNOWN_UNTIL_RUN}", remedies=())
     if wait.rule == "workload":
-        return replace(wait, reason=f"whether {wait.awaited_description} work again is {UNKNOWN_UNTIL_RUN}")
+        return replace(wait, reason=f"whether {wait.awaited_description} work again is {_UNKNOWN_UNTIL_RUN}")
     if wait.rule == "downtime":
         return replace(
-            wait, reason=f"whether {wait.awaited_description} is {UNKNOWN_UNTIL_RUN}", until=None, key=ROUTINE_WAIT_KEY
+            wait, reason=f"whether {wait.awaited_description} is {_UNKNOWN_UNTIL_RUN}", until=None, key=ROUTINE_WAIT_KEY
         )
 
     heartbeats = poll.snapshot.heartbeats
     if wait.rule == "heartbeat" and heartbeats and heartbeats.error:
-        reason = f"whether the heartbeats are fresh is {UNKNOWN_UNTIL_RUN}"
+        reason = f"whether the heartbeats are fresh is {_UNKNOWN_UNTIL_RUN}"
         return replace(
             wait, reason=reason, detail=f"from this machine: {heartbeats.error}", key=ROUTINE_WAIT_KEY, remedies=()
         )
@@ -139,7 +139,7 @@ def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
     probes = parse_probes(poll.parameters.preconditions)
     unprobed = [probe for probe in probes if probe not in poll.snapshot.probe_results.outcomes_by_probe]
     if any(wait.rule in RULES_BY_PROBE[probe] for probe in unprobed):
-        reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN_UNTIL_RUN}"
+        reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {_UNKNOWN_UNTIL_RUN}"
         return Wait(
             "unknown", reason, key=ROUTINE_WAIT_KEY, pool=wait.pool, delayed_machines_text=wait.delayed_machines_text
         )

@@ -48,7 +48,7 @@ from workflows.live.mode import FIXED_PARAMETERS, DetectedMode
 from workflows.live.run import Run, parse_run, run_label_selector, select_current_run
 from workflows.live.situation import LeaseHolder, Situation
 
-POLICY_TEST_TTL = timedelta(seconds=30)  # how long `watch` trusts a dry run that has shown the policy to be active
+_POLICY_TEST_TTL = timedelta(seconds=30)  # how long `watch` trusts a dry run that has shown the policy to be active
 
 
 @dataclass
@@ -179,7 +179,7 @@ class SituationReader:
             return snapshot, None
         if snapshot.gate.not_found_message:
             return snapshot, PolicyTestResult(Liveness.DOWN, snapshot.gate.not_found_message)
-        if self._policy_verified_at and snapshot.taken_at - self._policy_verified_at < POLICY_TEST_TTL:
+        if self._policy_verified_at and snapshot.taken_at - self._policy_verified_at < _POLICY_TEST_TTL:
             return snapshot, PolicyTestResult(Liveness.LIVE)
 
         test_result = check_policy(self.cluster, snapshot.cluster.namespace, snapshot.cluster.name)

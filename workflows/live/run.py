@@ -35,13 +35,13 @@ from guards.shared.argo.step_names import CONCLUDE_STEP, QUEUE_TEMPLATE, QUEUE_T
 from guards.shared.messages.text import printable
 from guards.shared.naming import BACKSTOP_SUBMITTER, SUBMITTED_BY
 
-POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")  # normal for a second or two while a step starts
-ESSENTIAL_STEPS = (*STEP_NAMES, CONCLUDE_STEP, REPORT_TEMPLATE)
+_POD_STARTUP_REASONS = ("ContainerCreating", "PodInitializing")  # normal for a second or two while a step starts
+_ESSENTIAL_STEPS = (*STEP_NAMES, CONCLUDE_STEP, REPORT_TEMPLATE)
 """The steps that every run needs. If the pod of one cannot start, the exit handler's pod probably cannot either."""
 _HOOK_PHASES = "|".join(PHASES_BY_TEMPLATE)
-HOOK_NODE_PATTERN = re.compile(rf"\]\.(?P<phase>{_HOOK_PHASES})\[\d+\]\.(?P<hook>[a-z0-9-]+)")
+_HOOK_NODE_PATTERN = re.compile(rf"\]\.(?P<phase>{_HOOK_PHASES})\[\d+\]\.(?P<hook>[a-z0-9-]+)")
 """Finds a hook's phase and name in the full name of an Argo node, such as `...[0].before-machine[1].drain`."""
-CREATOR_LABELS = (
+_CREATOR_LABELS = (
     "workflows.argoproj.io/creator-preferred-username",
     "workflows.argoproj.io/creator-email",
     "workflows.argoproj.io/creator",
@@ -168,7 +168,7 @@ def parse_run(workflow: Object) -> Run:
 
 def _find_blocked_essential_nodes(workflow: Object) -> list[Object]:
     blocked_nodes = filter(_is_blocked, list_argo_nodes(workflow))
-    return [node for node in blocked_nodes if get_str(node, "templateName") in ESSENTIAL_STEPS]
+    return [node for node in blocked_nodes if get_str(node, "templateName") in _ESSENTIAL_STEPS]
 
 
 def _did_nothing(workflow: Object, steps: list[StepResult]) -> bool:
@@ -215,12 +215,12 @@ def _is_blocked(node: Object) -> bool:
     if get_str(node, "phase") != "Pending" or get_str(node, "templateName") in QUEUE_TEMPLATES:
         return False
     message = get_str(node, "message")
-    return bool(message) and message not in POD_STARTUP_REASONS
+    return bool(message) and message not in _POD_STARTUP_REASONS
 
 
 def _node_message(node: Object) -> str:
     """Return the node's message, after the name of its hook if it belongs to one."""
-    match = HOOK_NODE_PATTERN.search(get_str(node, "name"))
+    match = _HOOK_NODE_PATTERN.search(get_str(node, "name"))
     message = get_str(node, "message")
     if match is None:
         return message
@@ -238,7 +238,7 @@ def _submitted_by(workflow: Object) -> str:
     if submitter == BACKSTOP_SUBMITTER and read_origin(workflow, generation="") is not Origin.BACKSTOP:
         submitter = ""  # a person has resubmitted the backstop's run
 
-    label_values = [get_label(workflow, key) for key in CREATOR_LABELS]
+    label_values = [get_label(workflow, key) for key in _CREATOR_LABELS]
     for user in (*label_values, submitter):
         if user:
             return printable(user, _MAX_CREATOR_CHARS)

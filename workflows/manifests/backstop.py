@@ -37,12 +37,12 @@ from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, desc
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
-RETENTION_SECONDS = 24 * 60 * 60  # of a finished pass's Workflow
+_RETENTION_SECONDS = 24 * 60 * 60  # of a finished pass's Workflow
 _PASS_INTERVAL_MINUTES = 10  # also the deadline of each pass
 
 _PARALLEL_ENTRYPOINT = "all"
-BACKSTOP_COMMAND = "backstop"
-PING_STEP = "backstop-ping"
+_BACKSTOP_COMMAND = "backstop"
+_PING_STEP = "backstop-ping"
 CLUSTERS_PER_STEP = 100
 """Their names must fit into the environment variable with the step's inputs, and the step must end in ten minutes."""
 
@@ -59,17 +59,17 @@ def workflow_template(site: Site) -> Manifest:
             "workflows.argoproj.io/title": "CAPI rollout backstop",
             "workflows.argoproj.io/description": "Starts the runs that are due, and announces what waits.",
         },
-        entrypoint=BACKSTOP_COMMAND if len(cluster_batches) == 1 else _PARALLEL_ENTRYPOINT,
+        entrypoint=_BACKSTOP_COMMAND if len(cluster_batches) == 1 else _PARALLEL_ENTRYPOINT,
         service_account_name=BACKSTOP_NAME,
         active_deadline_seconds=_PASS_INTERVAL_MINUTES * 60,
         **shared_pod_settings(site),
     ) as template:
         if len(cluster_batches) == 1:  # constructing a Script in this context adds it to the template
-            _build_step(site, BACKSTOP_COMMAND, cluster_batches[0], site.backstop_ping)
+            _build_step(site, _BACKSTOP_COMMAND, cluster_batches[0], site.backstop_ping)
         else:
             _add_parallel_steps(site, cluster_batches)
 
-    retention = timedelta(seconds=RETENTION_SECONDS)
+    retention = timedelta(seconds=_RETENTION_SECONDS)
     return sort_for_reading(pin_workflow_defaults(template.to_dict(), retention))
 
 
@@ -183,11 +183,11 @@ def _batch_clusters(site: Site) -> list[list[Cluster]]:
 def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> None:
     """Add an entrypoint to the open Hera context that checks the batches in parallel, and then pings."""
     scripts = {}
-    for name, clusters in assign_batch_names(BACKSTOP_COMMAND, cluster_batches):
+    for name, clusters in assign_batch_names(_BACKSTOP_COMMAND, cluster_batches):
         scripts[name] = _build_step(site, name, clusters, ping_secret=None)
     ping_script = None
     if site.backstop_ping:
-        ping_script = _build_step(site, PING_STEP, clusters=[], ping_secret=site.backstop_ping)
+        ping_script = _build_step(site, _PING_STEP, clusters=[], ping_secret=site.backstop_ping)
 
     with Steps(name=_PARALLEL_ENTRYPOINT) as steps:
         with steps.parallel():
@@ -195,7 +195,7 @@ def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> Non
                 Step(name=name, template=template)
         if ping_script:  # Argo runs this step only if all the parallel ones have succeeded
             conditions = [f"{{{{steps.{name}.outputs.parameters.{MAY_PING_OUTPUT}}}}} == 1" for name in scripts]
-            Step(name=PING_STEP, template=ping_script, when=" && ".join(conditions))
+            Step(name=_PING_STEP, template=ping_script, when=" && ".join(conditions))
 
 
 def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
@@ -215,7 +215,7 @@ def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret:
     inputs = _build_inputs(site, clusters, ping_secret)
     return build_guards_script(
         site,
-        BACKSTOP_COMMAND,
+        _BACKSTOP_COMMAND,
         inputs,
         name=name,
         outputs=[summary_output(), file_output(MAY_PING_OUTPUT, default="0")],

@@ -15,7 +15,7 @@ from workflows.manifests.metadata import SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, ControlPlane, Pool
 
 DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
-ARGOCD_PREFIX = "argocd.argoproj.io"
+_ARGOCD_PREFIX = "argocd.argoproj.io"
 _NAME_HASH_CHARS = 8
 
 
@@ -33,8 +33,8 @@ def talos_config_template(cluster: Cluster, pool: Pool, adapter: TalosAdapter = 
             _config_name(pool),
             wave="-2",
             annotations={
-                f"{ARGOCD_PREFIX}/sync-options": "Prune=false",
-                f"{ARGOCD_PREFIX}/compare-options": "IgnoreExtraneous",
+                f"{_ARGOCD_PREFIX}/sync-options": "Prune=false",
+                f"{_ARGOCD_PREFIX}/compare-options": "IgnoreExtraneous",
             },
         ),
         spec={"template": {"spec": _config("worker", pool)}},

@@ -21,7 +21,7 @@ FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _VERSION_FIELD = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
 """Matches `newTag: VALUE` or `digest: VALUE` in a line of YAML. The value may be quoted."""
 
-BASE_TRANSFORMER_CONFIG: Manifest = {
+_BASE_TRANSFORMER_CONFIG: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
 }
 """Kustomize configuration that lets `images:` find the image fields in a WorkflowTemplate."""
@@ -39,7 +39,7 @@ def transformer_config(site: Site) -> Manifest:
     if any(cluster_storage_entries(site, cluster) for cluster in site.clusters):
         container_keys.append("container")
 
-    script_image_field = BASE_TRANSFORMER_CONFIG["images"][0]
+    script_image_field = _BASE_TRANSFORMER_CONFIG["images"][0]
     extra_fields = [script_image_field | {"path": f"spec/templates[]/{key}/image"} for key in container_keys]
     return {"images": [script_image_field, *extra_fields]}
 

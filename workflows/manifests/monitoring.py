@@ -38,20 +38,20 @@ from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, spli
 from workflows.site import Cluster, Site
 
 NAME = "capi-rollout"
-MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
+_MONITORING_OBJECT_NAME = f"{NAME}-monitoring"
 _ACTIVE_LEASE_SECONDS = 300  # a run counts as active if it has renewed its Lease within this time
 _EXPLAIN_COMMAND = (
     "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
 )
 
 _ARGO_PREFIX = "argo_workflows_"
-FAILED_RUNS = f'{_ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
+_FAILED_RUNS = f'{_ARGO_PREFIX}{RUNS_METRIC}{{exit_code!="0"}}'
 _MACHINES_IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
 _EXPIRY_METRIC = "capi_machine_status_certificatesexpirydate"  # zero if the Machine reports no date
 _LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'  # a run renews its Lease every 15 s
 REJECTIONS_METRIC = "apiserver_validating_admission_policy_check_total"
 """Counts the writes that an admission policy has rejected, by binding. It includes the dry runs that test the gate."""
-FORBIDDEN_REQUESTS = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
+_FORBIDDEN_REQUESTS = 'apiserver_request_total{group="cluster.x-k8s.io",resource=~"machines|machinesets",code="403"}'
 """This one does not count the dry runs that test the gate, but it cannot be limited to one workload cluster."""
 
 
@@ -65,13 +65,13 @@ def build_manifests(site: Site) -> Iterator[Manifest]:
 
     # A large fleet has more alerts than fit into one PrometheusRule. Each alert is both the item and what is measured.
     alert_batches = split_by_size(((alert, alert) for alert in alerts), MAX_OBJECT_BYTES)
-    for name, rules in assign_batch_names(MONITORING_OBJECT_NAME, alert_batches):
+    for name, rules in assign_batch_names(_MONITORING_OBJECT_NAME, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         metadata = build_metadata(name, site.argo.namespace)
         yield build_manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata, spec=spec)
 
     dashboard = {f"{NAME}.json": json.dumps(_build_dashboard(), indent=1) + "\n"}
-    metadata = build_metadata(MONITORING_OBJECT_NAME, site.argo.namespace)
+    metadata = build_metadata(_MONITORING_OBJECT_NAME, site.argo.namespace)
     metadata["labels"]["grafana_dashboard"] = "1"  # Grafana's sidecar loads the ConfigMaps with this label
     yield build_manifest("v1", "ConfigMap", metadata, data=dashboard)
 
@@ -133,14 +133,14 @@ def _recent_failures_query() -> str:
     `increase` alone would miss the first failure, because the counter first appears with the value 1. So the query also
     matches new counters, but not those that only reappear after a gap in scraping.
     """
-    recent = f"last_over_time({FAILED_RUNS}[1h])"
-    earlier = f"last_over_time({FAILED_RUNS}[7d] offset 1h)"
-    reset = f"(last_over_time({FAILED_RUNS}[7d]) unless {FAILED_RUNS}) and on (job, instance) up == 1"
+    recent = f"last_over_time({_FAILED_RUNS}[1h])"
+    earlier = f"last_over_time({_FAILED_RUNS}[7d] offset 1h)"
+    reset = f"(last_over_time({_FAILED_RUNS}[7d]) unless {_FAILED_RUNS}) and on (job, instance) up == 1"
 
-    has_increased = f"increase({FAILED_RUNS}[1h]) > 0"
+    has_increased = f"increase({_FAILED_RUNS}[1h]) > 0"
     is_new_or_changed_in_gap = f"({recent} unless {recent} == {earlier})"
     # A restart of the controller resets the counter, and a further failure can bring it back to its old value.
-    is_back_after_restart = f"({FAILED_RUNS} and count_over_time(({reset})[1h:1m]))"
+    is_back_after_restart = f"({_FAILED_RUNS} and count_over_time(({reset})[1h:1m]))"
     return "\nor\n".join((has_increased, is_new_or_changed_in_gap, is_back_after_restart))
 
 
@@ -178,7 +178,7 @@ def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
         "CapiRolloutHeld",
         expression=(
             f"sum(increase({rejections}[20m])) > 0\n"
-            f"and sum(increase({FORBIDDEN_REQUESTS}[20m])) > 0\n"
+            f"and sum(increase({_FORBIDDEN_REQUESTS}[20m])) > 0\n"
             f"unless on () time() - {renewal_time} < {_ACTIVE_LEASE_SECONDS}{unless_queued}"
         ),
         pending_for="25m",
@@ -253,7 +253,7 @@ class _Panel(NamedTuple):
     unit: str = ""  # a Grafana unit, such as `s`; empty for a plain number
 
 
-PANELS = (
+_PANELS = (
     _Panel(
         "Machines that come or go",
         query=f"count by (cluster_name, phase) ({_MACHINES_IN_TRANSITION})",
@@ -284,7 +284,7 @@ def _build_dashboard() -> Manifest:
         "schemaVersion": 39,
         "time": {"from": "now-24h", "to": "now"},
         "templating": {"list": [source]},
-        "panels": [_render_panel(number, panel) for number, panel in enumerate(PANELS)],
+        "panels": [_render_panel(number, panel) for number, panel in enumerate(_PANELS)],
     }
 
 

@@ -2,12 +2,12 @@
 
 from workflows.manifests.metadata import Manifest
 
-NON_ROOT_UID = 65532
+_NON_ROOT_UID = 65532
 """The user and group ID of our pods. The images of Argo's executor and of Argo Events do not set one."""
 
 
 def restricted_pod_context() -> Manifest:
-    user = {"runAsUser": NON_ROOT_UID, "runAsGroup": NON_ROOT_UID, "fsGroup": NON_ROOT_UID}
+    user = {"runAsUser": _NON_ROOT_UID, "runAsGroup": _NON_ROOT_UID, "fsGroup": _NON_ROOT_UID}
     return {"runAsNonRoot": True, **user, "seccompProfile": {"type": "RuntimeDefault"}}
 
 

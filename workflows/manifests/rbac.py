@@ -70,8 +70,8 @@ from workflows.site import Cluster, Site
 from workflows.site.sections.hooks import HOOK_ACCOUNT
 from workflows.site.storage_levels import StorageHook
 
-RUN_ROLE = "capi-rollout-run"  # what every step needs in the runs' namespace
-CLUSTERS_PER_ROLE = 500  # a Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster
+_RUN_ROLE = "capi-rollout-run"  # what every step needs in the runs' namespace
+_CLUSTERS_PER_ROLE = 500  # a Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster
 
 _CORE_GROUP = ""
 _RBAC_GROUP = "rbac.authorization.k8s.io"
@@ -109,7 +109,7 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
     run_rules: tuple[RbacRule, ...] = RUN_RULES
     if site.has_hooks or talosctl.sidecar_image(site):
         run_rules += POD_EVENT_RULES
-    yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, service_account_names=step_accounts)
+    yield BoundRole(_RUN_ROLE, site.argo.namespace, run_rules, service_account_names=step_accounts)
     if site.has_hooks:
         hook_accounts = (HOOK_ACCOUNT, *user_service_account_names(site))
         yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, service_account_names=hook_accounts)
@@ -237,7 +237,7 @@ def _permit_names(site: Site, clusters: Sequence[Cluster]) -> tuple[str, ...]:
 
 def _split_into_roles(name: str, clusters: Sequence[Cluster]) -> Iterator[tuple[str, Sequence[Cluster]]]:
     """Return the name and the clusters of each Role that it takes to cover all these clusters."""
-    return assign_batch_names(name, split_by_count(clusters, CLUSTERS_PER_ROLE))
+    return assign_batch_names(name, split_by_count(clusters, _CLUSTERS_PER_ROLE))
 
 
 def _provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:

@@ -21,9 +21,9 @@ from workflows.site import Notification, Site
 
 _ALL_CLUSTERS = ""  # the key of the defaults, in a mapping whose other keys are NAMESPACE/NAME
 
-MAX_INLINE_BYTES = 16 * KIB  # larger settings (`siteValues`) go into ConfigMaps instead of the WorkflowTemplate
+_MAX_INLINE_BYTES = 16 * KIB  # larger settings (`siteValues`) go into ConfigMaps instead of the WorkflowTemplate
 MAX_MOUNTED_SECRETS = 32  # with more notification Secrets, each pod mounts only that of its own cluster
-PLACEHOLDER_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
+_PLACEHOLDER_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
 _ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
@@ -93,9 +93,9 @@ def needs_config_maps(site: Site) -> bool:
     if len(site.notify_secrets) > MAX_MOUNTED_SECRETS:
         return True
     # Earlier releases measured only the JSON. It still counts, so that an upgrade does not remove a site's ConfigMaps.
-    if len(json.dumps(values_by_cluster(site))) > MAX_INLINE_BYTES:
+    if len(json.dumps(values_by_cluster(site))) > _MAX_INLINE_BYTES:
         return True
-    return json_size(format_site_values(site)) > MAX_INLINE_BYTES
+    return json_size(format_site_values(site)) > _MAX_INLINE_BYTES
 
 
 def config_maps(site: Site) -> list[Manifest]:
@@ -125,7 +125,7 @@ def fallback_inputs(site: Site) -> dict[str, str]:
 def _as_step_inputs(values: dict[str, str]) -> dict[str, str]:
     return {
         "siteValues": format_settings({_ALL_CLUSTERS: values}),
-        "notifySecret": values.get("notifySecret", PLACEHOLDER_SECRET),
+        "notifySecret": values.get("notifySecret", _PLACEHOLDER_SECRET),
     }
 
 

@@ -20,13 +20,13 @@ MAX_EVENTS_OBJECT_BYTES = 92 * KIB
 
 Argo Events passes it to its pod as base64 in one environment variable, which Linux limits to 128 KiB.
 """
-MAX_SETTINGS_BYTES = 32 * KIB
+_MAX_SETTINGS_BYTES = 32 * KIB
 """The size limit for one cluster's run parameters.
 
 Argo passes all of a step's inputs to its pod in one environment variable of limited size. That variable holds two
 copies of the parameters, and escaped quotes make one copy even larger.
 """
-MAX_CEL_CHARS = 100_000  # of one expression
+_MAX_CEL_CHARS = 100_000  # of one expression
 
 
 def json_size(value: object) -> int:
@@ -76,11 +76,11 @@ def describe_exceeded_limit(manifest: Manifest) -> str:
     if manifest["kind"] == "ValidatingAdmissionPolicy":
         variables = manifest["spec"].get("variables", ())
         longest = max((len(variable["expression"]) for variable in variables), default=0)
-        if longest > MAX_CEL_CHARS:
-            return f"has an expression of {longest:,} characters; CEL accepts {MAX_CEL_CHARS:,}"
+        if longest > _MAX_CEL_CHARS:
+            return f"has an expression of {longest:,} characters; CEL accepts {_MAX_CEL_CHARS:,}"
 
     if manifest["kind"] == "ConfigMap":
         settings_bytes = json_size(manifest["data"].get("siteValues"))
-        if settings_bytes > MAX_SETTINGS_BYTES:
-            return f"has {settings_bytes:,} bytes of settings; a step can be given {MAX_SETTINGS_BYTES:,}"
+        if settings_bytes > _MAX_SETTINGS_BYTES:
+            return f"has {settings_bytes:,} bytes of settings; a step can be given {_MAX_SETTINGS_BYTES:,}"
     return ""

@@ -27,11 +27,11 @@ from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
 from workflows.live.edit import update_with_retry
 from workflows.terminal.person import whoami
 
-CONFIRM_ATTEMPTS = 20  # checks whether the MachineDeployment controller has confirmed a pause
-CONFIRM_INTERVAL_SECONDS = 0.5
+_CONFIRM_ATTEMPTS = 20  # checks whether the MachineDeployment controller has confirmed a pause
+_CONFIRM_INTERVAL_SECONDS = 0.5
 FIELD_MANAGER = "capi-rollout"  # the API server derives it from the User-Agent; Flux does not revert its fields
 BRAKE_VALUE_PREFIX = "capi-rollout brake by "  # of the paused annotation; the user and the time follow
-BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"  # earlier releases put the author here, and paused with just "true"
+_BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"  # earlier releases put the author here, and paused with just "true"
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +139,7 @@ def _machine_sets_until_confirmed(
     """
     kind = pool_kind(pool.kind, pool.provider)
     seen: set[str] = set()
-    for _ in range(CONFIRM_ATTEMPTS):
+    for _ in range(_CONFIRM_ATTEMPTS):
         deployment = cluster.get(kind, snapshot.cluster.namespace, pool.name)
         names = {require_str(machine_set, "metadata", "name") for machine_set in _machine_sets(cluster, snapshot, pool)}
         yield from sorted(names - seen)
@@ -150,7 +150,7 @@ def _machine_sets_until_confirmed(
         conditions_path = CONDITIONS_PATH[cluster.served_version(kind)]
         if get_condition(deployment, conditions_path, "Paused").status is not Ready.FALSE:
             return  # confirmed, or the controller does not report this condition
-        sleep(CONFIRM_INTERVAL_SECONDS)
+        sleep(_CONFIRM_INTERVAL_SECONDS)
     raise _PauseNotConfirmed("its controller has not confirmed the pause")
 
 
@@ -206,7 +206,7 @@ def read_brake_author(resource: Object) -> str:
         return value.removeprefix(BRAKE_VALUE_PREFIX)
     # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
     if value == "true" and get_str(resource, "kind") != MACHINE_SET.name:
-        return get_annotation(resource, BRAKED_ANNOTATION) or ""
+        return get_annotation(resource, _BRAKED_ANNOTATION) or ""
     return ""
 
 
@@ -228,6 +228,6 @@ def _add_pause(resource: Object, value: str) -> Object | None:
 
 def _with_pause(resource: Object, value: str | None) -> Object:
     """Return the object with this value of the paused annotation. None removes it."""
-    changed = get_dict(resource, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
+    changed = get_dict(resource, "metadata", "annotations") | {PAUSED_ANNOTATION: value, _BRAKED_ANNOTATION: None}
     annotations = {key: content for key, content in changed.items() if content is not None}
     return resource | {"metadata": resource["metadata"] | {"annotations": annotations}}

@@ -18,7 +18,7 @@ from workflows.plan.preview import RunPreview
 
 T = TypeVar("T")
 
-NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
+_NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
 
 
@@ -51,7 +51,7 @@ def _with_spec(pool: Pool, git_pool: Pool) -> Pool:
     """Return the live pool with the version and strategy from git, and with all its MachineSets outdated."""
     machine_sets = [replace(machine_set, is_outdated=True) for machine_set in pool.machine_sets]
     if machine_sets:
-        machine_sets.append(NEW_MACHINE_SET)
+        machine_sets.append(_NEW_MACHINE_SET)
     return replace(
         pool,
         generation=pool.generation + 1,  # the last run's outcome applies to the old generation

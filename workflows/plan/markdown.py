@@ -19,7 +19,7 @@ from workflows.plan.summaries import (
     headline_without_plans,
 )
 
-MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")
+_MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")
 
 
 def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
@@ -93,4 +93,4 @@ def _row(*cells: str) -> str:
 
 def _escape(text: str) -> str:
     """Return the text on one line with Markdown escaped, because names may contain any character."""
-    return MARKUP_CHARACTERS.sub(r"\\\1", printable(text, MAX_TEXT_CHARACTERS))
+    return _MARKUP_CHARACTERS.sub(r"\\\1", printable(text, MAX_TEXT_CHARACTERS))

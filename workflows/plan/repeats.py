@@ -7,7 +7,7 @@ from workflows.gitops.range_analysis import RULES
 from workflows.live.insight import Insight, Level, sort_by_severity
 from workflows.plan.model import Commits, Plan
 
-MAX_FINDINGS = 4  # the number of findings up to which all are shown
+_MAX_FINDINGS = 4  # the number of findings up to which all are shown
 MAX_REASONS = 8  # the number of a pool's changed fields up to which all are shown
 
 
@@ -26,7 +26,7 @@ def collapse_repeated_notices(document: Plan | Commits) -> Iterator[Insight]:
     """
     notices = _merge_unchecked_references(document.insights)
     findings = [insight for insight in notices if insight.rule in RULES and not insight.unchecked_object]
-    if not isinstance(document, Commits) or len(findings) <= MAX_FINDINGS:
+    if not isinstance(document, Commits) or len(findings) <= _MAX_FINDINGS:
         yield from notices
         return
 
@@ -55,7 +55,7 @@ def _merge_unchecked_references(notices: Sequence[Insight]) -> Sequence[Insight]
     if len(unchecked) < 2:
         return notices
 
-    names = join_truncated(dict.fromkeys(notice.unchecked_object for notice in unchecked), MAX_FINDINGS)
+    names = join_truncated(dict.fromkeys(notice.unchecked_object for notice in unchecked), _MAX_FINDINGS)
     text = f"not checked, because they may be applied from outside this tree: {names}"
     merged = unchecked[0].model_copy(update={"what": text, "impact": "`-o yaml` lists each reference.", "commands": ()})
     return sort_by_severity((*others, merged))

@@ -8,7 +8,7 @@ from guards.parameters import Parameters
 from guards.shared.naming import CLUSTER_LABEL
 
 NODE = Kind("Node", "", "nodes", ("v1",))
-CLUSTER_NAMESPACE_ANNOTATION = "cluster.x-k8s.io/cluster-namespace"
+_CLUSTER_NAMESPACE_ANNOTATION = "cluster.x-k8s.io/cluster-namespace"
 """The annotation with the Cluster's namespace, which Cluster API puts on Nodes along with CLUSTER_LABEL."""
 
 
@@ -23,4 +23,4 @@ def manages_itself(cluster: ManagementCluster, parameters: Parameters) -> bool |
 
 def cluster_of_node(node: Object) -> tuple[str | None, str | None]:
     """Return the name and namespace of the Cluster to which the Node belongs."""
-    return get_annotation(node, CLUSTER_LABEL), get_annotation(node, CLUSTER_NAMESPACE_ANNOTATION)
+    return get_annotation(node, CLUSTER_LABEL), get_annotation(node, _CLUSTER_NAMESPACE_ANNOTATION)

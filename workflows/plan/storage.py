@@ -19,7 +19,7 @@ from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN
 from workflows.live.insight import Insight, Level
 from workflows.site.storage_levels import storage_entry_checks
 
-CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
+_CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 _ALL_NAMESPACES = ""
 
 
@@ -35,13 +35,13 @@ def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) ->
     if not encoded_storage:
         return
     try:
-        controllers = cluster.list(DEPLOYMENT, _ALL_NAMESPACES, CORE_PROVIDER_SELECTOR, dict)
+        controllers = cluster.list(DEPLOYMENT, _ALL_NAMESPACES, _CORE_PROVIDER_SELECTOR, dict)
     except KubeError as error:
         yield _unknown_feature_gate_notice(str(error))
         return
 
     if not controllers:
-        yield _unknown_feature_gate_notice(f"no Deployment has the label {CORE_PROVIDER_SELECTOR}")
+        yield _unknown_feature_gate_notice(f"no Deployment has the label {_CORE_PROVIDER_SELECTOR}")
     for controller in controllers:
         if has_feature_gate(controller, IN_PLACE_FEATURE):
             text = f"{IN_PLACE_FEATURE} is on in {describe_object(controller)}, and this cluster has a storage entry"

@@ -25,10 +25,10 @@ from workflows.live.output.screen import format_rough_duration
 from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 
 ON_DELETE = "OnDelete"
-CANNOT_TELL = "cannot tell whether machines are replaced"
-NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
+_CANNOT_TELL = "cannot tell whether machines are replaced"
+_NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
 """What a plan of commits does not check, even if it can read the cluster."""
-NOT_CHECKED_OFFLINE = ("the cluster's health", *NOT_CHECKED_FOR_COMMITS)
+_NOT_CHECKED_OFFLINE = ("the cluster's health", *_NOT_CHECKED_FOR_COMMITS)
 
 
 def headline_without_plans(document: Plan | Commits) -> str:
@@ -40,8 +40,8 @@ def headline_without_plans(document: Plan | Commits) -> str:
     if document.unread:
         unread = join_truncated(document.unread)
         if is_feasible:
-            return f"{document.commits}: {CANNOT_TELL}; not read: {unread}"
-        return f"{document.commits}: not feasible, and {CANNOT_TELL}; not read: {unread}"
+            return f"{document.commits}: {_CANNOT_TELL}; not read: {unread}"
+        return f"{document.commits}: not feasible, and {_CANNOT_TELL}; not read: {unread}"
 
     charts = _unrendered_charts_suffix(document)
     if is_feasible:
@@ -88,11 +88,11 @@ def format_headline(plan: Plan) -> str:
     is_feasible = _is_feasible(plan)
     if is_feasible and not is_rolling and not plan.removals:
         if plan.unread:  # `plan.sentence` ignores these changes, and would read as an all-clear
-            return f"{CANNOT_TELL}{unread}"
+            return f"{_CANNOT_TELL}{unread}"
         return plan.sentence + _unrendered_charts_suffix(plan)
 
     verdict = "feasible" if is_feasible else "not feasible"
-    effects = ", ".join(_describe_effects(plan)) or CANNOT_TELL
+    effects = ", ".join(_describe_effects(plan)) or _CANNOT_TELL
     text = f"{verdict}: {effects}"
     lacks_estimate = _is_live(plan) and plan.left is None
     if plan.pools and lacks_estimate:
@@ -141,7 +141,7 @@ def _not_checked_suffix(plan: Plan) -> str:
     if plan.not_checked:
         subjects.append(join_truncated(plan.not_checked))
     if plan.commits and _is_feasible(plan):
-        subjects += NOT_CHECKED_FOR_COMMITS if _is_live(plan) else NOT_CHECKED_OFFLINE
+        subjects += _NOT_CHECKED_FOR_COMMITS if _is_live(plan) else _NOT_CHECKED_OFFLINE
     if not subjects:
         return ""
     return f"; not checked: {', '.join(subjects)}"

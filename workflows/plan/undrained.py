@@ -24,9 +24,9 @@ from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level
 from workflows.plan.preview import RunPreview
 
-CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
+_CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 DRAIN_HOOK_DOCS = "docs/hooks.md#drain-a-talos-control-plane-node"
-NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
+_NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
 _NO_DRAIN_IMPACT = "No PodDisruptionBudget applies and no database switches over"
 _IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
 """Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
@@ -46,13 +46,13 @@ class ControlPlaneWorkloads:
     def warning_message(self) -> str:
         """What the missing drain means for this cluster. Empty if it is known to be harmless."""
         if self.read_error:
-            return f"{NO_DRAIN_MESSAGE}, and their pods could not be read: {self.read_error}"
+            return f"{_NO_DRAIN_MESSAGE}, and their pods could not be read: {self.read_error}"
         if self.workload_names:
             count = format_count(len(self.workload_names), "application")
-            return f"{NO_DRAIN_MESSAGE}, so {count} would stop abruptly: {', '.join(self.workload_names)}"
+            return f"{_NO_DRAIN_MESSAGE}, so {count} would stop abruptly: {', '.join(self.workload_names)}"
         if self.is_schedulable:
             return (
-                f"{NO_DRAIN_MESSAGE}. They run no application now, but one that is scheduled there would stop abruptly"
+                f"{_NO_DRAIN_MESSAGE}. They run no application now, but one that is scheduled there would stop abruptly"
             )
         return ""
 
@@ -97,9 +97,9 @@ def read_control_plane_workloads(
 
 def _read_workloads(client: Client) -> ControlPlaneWorkloads:
     # The last argument of `client.list` converts each object. `dict` keeps it as it is.
-    nodes = client.list(NODE, _ALL_NAMESPACES, CONTROL_PLANE_ROLE, dict)
+    nodes = client.list(NODE, _ALL_NAMESPACES, _CONTROL_PLANE_ROLE, dict)
     if not nodes:
-        return ControlPlaneWorkloads(read_error=f"no Node has the label {CONTROL_PLANE_ROLE}")
+        return ControlPlaneWorkloads(read_error=f"no Node has the label {_CONTROL_PLANE_ROLE}")
 
     applications: list[_Application] = []
     for node in nodes:

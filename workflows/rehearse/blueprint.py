@@ -40,9 +40,9 @@ DEFAULT_POOL_SIZE = 3  # assumed for a pool of unknown size
 
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
-FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten
-FILE_HEADER = f"""\
-{FILE_MARKER}: capi-rollout rehearse --snapshot {{path}}
+_FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten
+_FILE_HEADER = f"""\
+{_FILE_MARKER}: capi-rollout rehearse --snapshot {{path}}
 # Pools, machine start and deletion times, and run parameters. Contains no secrets.
 """
 
@@ -312,12 +312,12 @@ def write_snapshot(blueprint: Blueprint, path: Path) -> None:
     if path.exists() and not _is_snapshot(path):
         raise BadSnapshot(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
-    path.write_text(FILE_HEADER.format(path=path) + dump(document), encoding="utf-8")
+    path.write_text(_FILE_HEADER.format(path=path) + dump(document), encoding="utf-8")
 
 
 def _is_snapshot(path: Path) -> bool:
     with path.open(encoding="utf-8", errors="replace") as file:
-        return file.read(len(FILE_MARKER)) == FILE_MARKER
+        return file.read(len(_FILE_MARKER)) == _FILE_MARKER
 
 
 def read_snapshot(path: Path) -> Blueprint:

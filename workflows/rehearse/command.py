@@ -47,7 +47,7 @@ your own cluster:
   capi-rollout rehearse --snapshot homelab.yaml --fault second-failure@workers
   capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
-NOT_SIMULATED_NOTE = (
+_NOT_SIMULATED_NOTE = (
     "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
     "even if you have configured them."
 )
@@ -155,7 +155,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         else:
             prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
         if log and is_own_cluster:
-            print_message(NOT_SIMULATED_NOTE)
+            print_message(_NOT_SIMULATED_NOTE)
         if compare:
             watch_run, enforce_run = prepared_runs
             chart, rehearsal = compare_modes(watch_run, enforce_run)

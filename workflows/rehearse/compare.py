@@ -11,12 +11,12 @@ from workflows.rehearse.rehearsal import READY, WHOLE_CLUSTER, Frame, FrameRecor
 from workflows.rehearse.show import MAX_WIDTH, format_seconds
 from workflows.terminal import program
 
-UP_SYMBOL = "·"
-DOWN_SYMBOL = "█"
-GAP = "   "
-LABEL_WIDTH = 26
-BAR_COLUMNS = (MAX_WIDTH - LABEL_WIDTH) // 2 - len(GAP)
-PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": WHOLE_CLUSTER}
+_UP_SYMBOL = "·"
+_DOWN_SYMBOL = "█"
+_GAP = "   "
+_LABEL_WIDTH = 26
+_BAR_COLUMNS = (MAX_WIDTH - _LABEL_WIDTH) // 2 - len(_GAP)
+_PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": WHOLE_CLUSTER}
 """The scope that each row under "Most machines down at once" counts."""
 
 
@@ -40,8 +40,8 @@ def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehear
 
     # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
     longest_minutes = max(watch_run.simulated_seconds, enforce_run.simulated_seconds) / 60
-    minutes_per_column = max(math.ceil(longest_minutes / BAR_COLUMNS), 1)
-    chart_seconds = 60 * minutes_per_column * BAR_COLUMNS
+    minutes_per_column = max(math.ceil(longest_minutes / _BAR_COLUMNS), 1)
+    chart_seconds = 60 * minutes_per_column * _BAR_COLUMNS
     watch.simulation.advance(chart_seconds - watch_run.simulated_seconds)
     enforce.simulation.advance(chart_seconds - enforce_run.simulated_seconds)
     lines = _chart_lines(
@@ -52,10 +52,10 @@ def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehear
 
 def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     sides = (watch, enforce)
-    column_seconds = watch.frames[-1].elapsed_seconds / BAR_COLUMNS
+    column_seconds = watch.frames[-1].elapsed_seconds / _BAR_COLUMNS
     yield from wrap(f"{enforce.rehearsal.scenario}: {enforce.rehearsal.summary}", MAX_WIDTH)
     scale = format_seconds(column_seconds)
-    legend = f"{DOWN_SYMBOL} machine down, {UP_SYMBOL} Ready"
+    legend = f"{_DOWN_SYMBOL} machine down, {_UP_SYMBOL} Ready"
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
     yield ""
 
@@ -73,7 +73,7 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     """Yield the lines below the bars: the most machines down at once, and how each run ended."""
     sides = (watch, enforce)
     yield "Most machines down at once"
-    for label, scope in PEAK_SCOPES.items():
+    for label, scope in _PEAK_SCOPES.items():
         total = sum(slot.is_in_scope(scope) for slot in watch.frames[0].slots)
         cells = []
         for side in sides:
@@ -94,12 +94,12 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:
-    if len(label) > LABEL_WIDTH:
+    if len(label) > _LABEL_WIDTH:
         # Keep the end, in which the names of a pool's machines differ.
-        kept_length = LABEL_WIDTH - len("…")
+        kept_length = _LABEL_WIDTH - len("…")
         label = f"…{label[-kept_length:]}"
-    padded_cells = [cell.ljust(BAR_COLUMNS) for cell in cells]
-    return GAP.join([label.ljust(LABEL_WIDTH), *padded_cells])
+    padded_cells = [cell.ljust(_BAR_COLUMNS) for cell in cells]
+    return _GAP.join([label.ljust(_LABEL_WIDTH), *padded_cells])
 
 
 def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: float) -> str:
@@ -109,10 +109,10 @@ def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: floa
     only if they really were down at the same time.
     """
     bar = ""
-    for column in range(BAR_COLUMNS):
+    for column in range(_BAR_COLUMNS):
         midpoint = (column + 0.5) * column_seconds
         frame = next(frame for frame in reversed(frames) if frame.elapsed_seconds <= midpoint)
-        bar += UP_SYMBOL if frame.slots[slot_index].state == READY else DOWN_SYMBOL
+        bar += _UP_SYMBOL if frame.slots[slot_index].state == READY else _DOWN_SYMBOL
     return bar
 
 

@@ -17,10 +17,10 @@ from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst
 from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check
 from workflows.rehearse.workflow import SimulatedWorkflow
 
-WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
+_WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
 """A run needs these to hold the Lease, which it must do to remediate or grant permits."""
-RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
-STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
+_RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
+_STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 """The health check that protects a scenario's replicated volume in enforce mode."""
 _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
 
@@ -86,7 +86,7 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
     parameters = build_run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     if simulation.volume and parameters.enforce:
-        parameters = parameters.model_copy(update={"checks": encode_checks([STORAGE_CHECK])})
+        parameters = parameters.model_copy(update={"checks": encode_checks([_STORAGE_CHECK])})
 
     arguments = " ".join((name, *format_flags(overrides)))
     return PreparedRun(
@@ -105,7 +105,7 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
         values = {name: value for name, value in values.items() if name not in _ENFORCE_ONLY_PARAMETERS}
     parameters = Parameters.model_validate(values)
     if may_remediate(parameters) or parameters.enforce:
-        defaults = {"nodeName": RUNNER_NODE, **WORKFLOW_IDENTITY}
+        defaults = {"nodeName": _RUNNER_NODE, **_WORKFLOW_IDENTITY}
         return Parameters.model_validate({**defaults, **values})
     return parameters
 

@@ -15,15 +15,15 @@ from workflows.terminal import program
 if TYPE_CHECKING:
     from rich.console import Console
 
-OUTPUT_FORMATS = ("table", "json", "yaml", "name")
+_OUTPUT_FORMATS = ("table", "json", "yaml", "name")
 _STEP_WIDTH = len("control-plane")
 
 MAX_WIDTH = 100  # columns
-FRAME_SECONDS = 0.12
+_FRAME_SECONDS = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
-MAX_ANIMATION_SECONDS = 15.0  # however large the pools are
-FIXED_COLUMNS = 40  # what a row of the table needs besides its two machine names
-ROUTINE_RULES = ("next", "budget", "quorum")
+_MAX_ANIMATION_SECONDS = 15.0  # however large the pools are
+_FIXED_COLUMNS = 40  # what a row of the table needs besides its two machine names
+_ROUTINE_RULES = ("next", "budget", "quorum")
 """The rules that every rollout in enforce mode logs. The summary omits them, because its table shows their effect."""
 _OVERLAP_RULE = "G3"  # tolerates a brief overlap of two control-plane replacements
 
@@ -39,8 +39,8 @@ def print_rehearsal(
     rehearsal: Rehearsal, output: str = "table", console: "Console | None" = None, *, log: bool = False
 ) -> None:
     """Print the rehearsal. With `log`, print every log line instead of one row per machine."""
-    if output not in OUTPUT_FORMATS:
-        raise ValueError(f"output {output!r} is not one of {', '.join(OUTPUT_FORMATS)}")
+    if output not in _OUTPUT_FORMATS:
+        raise ValueError(f"output {output!r} is not one of {', '.join(_OUTPUT_FORMATS)}")
 
     if output == "json":
         print(rehearsal.model_dump_json(by_alias=True, indent=2))
@@ -129,7 +129,7 @@ class SummaryRow(NamedTuple):
     style: str = "dim"
 
 
-HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
+_HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
 
 def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
@@ -153,7 +153,7 @@ def render_summary(rehearsal: Rehearsal) -> str:
     return "".join(f"{line}\n" for line, _ in lines)
 
 
-def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = MAX_ANIMATION_SECONDS) -> None:
+def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = _MAX_ANIMATION_SECONDS) -> None:
     """Animate the table on a terminal for at most `longest` seconds, then print the run's result."""
     # Imported here because plain-text output does not need rich.
     from rich.live import Live
@@ -163,7 +163,7 @@ def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = M
         separator = Text("\n", no_wrap=True, overflow="ellipsis")
         return separator.join(Text(line, style) for line, style in lines)
 
-    pause = min(FRAME_SECONDS, longest / len(rehearsal.frames))
+    pause = min(_FRAME_SECONDS, longest / len(rehearsal.frames))
     console.print(styled(_title_lines(rehearsal, min(console.width, MAX_WIDTH))))
     with Live(console=console, auto_refresh=False) as live:
         for frame in rehearsal.frames:
@@ -186,18 +186,18 @@ def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
     """
     longest_name = max(max(len(slot.original_machine_name), len(slot.latest_machine_name)) for slot in frame.slots)
     # Each of these two cells is one column wider than its names.
-    machine_width = max(longest_name, len(HEADINGS.machine_name) - 1)
-    successor_width = max(longest_name, len(HEADINGS.successor_name) - 1)
-    shorten_successor = machine_width + successor_width + FIXED_COLUMNS > width
+    machine_width = max(longest_name, len(_HEADINGS.machine_name) - 1)
+    successor_width = max(longest_name, len(_HEADINGS.successor_name) - 1)
+    shorten_successor = machine_width + successor_width + _FIXED_COLUMNS > width
     if shorten_successor:
-        successor_width = len(HEADINGS.successor_name)
-    shows_down_at = machine_width + successor_width + FIXED_COLUMNS <= width
+        successor_width = len(_HEADINGS.successor_name)
+    shows_down_at = machine_width + successor_width + _FIXED_COLUMNS <= width
 
     rows = [_build_row(slot, frame.elapsed_seconds, shorten_successor=shorten_successor) for slot in frame.slots]
-    for row in (HEADINGS, *rows):
+    for row in (_HEADINGS, *rows):
         cells = [row.machine_name.ljust(machine_width + 1), row.successor_name.ljust(successor_width + 1)]
         if shows_down_at:
-            cells.append(row.down_at.ljust(len(HEADINGS.down_at)))
+            cells.append(row.down_at.ljust(len(_HEADINGS.down_at)))
         cells += [row.ready_at.ljust(_READY_AT_WIDTH), row.downtime]
         yield f"{row.status_symbol} {'  '.join(cells)}".rstrip(), row.style
 
@@ -254,7 +254,7 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
-    rules_seen = set(ROUTINE_RULES if rehearsal.enforce else ())
+    rules_seen = set(_ROUTINE_RULES if rehearsal.enforce else ())
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)

@@ -47,16 +47,16 @@ from workflows.terminal.console import print_message
 from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, Target, load_site
 from workflows.terminal.problem import CommandError
 
-MANY_MACHINES = 100
+_MANY_MACHINES = 100
 """Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""
 
-FROM_CLUSTER_HINT = "Next: add --from-cluster"
+_FROM_CLUSTER_HINT = "Next: add --from-cluster"
 
 # Cluster API's defaults for a rolling update
 _DEFAULT_MAX_SURGE = 1
 _DEFAULT_MAX_UNAVAILABLE = 0
 
-MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)  # of a control-plane machine
+_MIN_PLAUSIBLE_DELETION = timedelta(minutes=3)  # of a control-plane machine
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,20 +153,20 @@ class ClusterSource:
         key = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
         site = self._load_site_if_any()
         if site is None:
-            raise CommandError(Exit.USAGE, f"no config file describes {key}. {FROM_CLUSTER_HINT}")
+            raise CommandError(Exit.USAGE, f"no config file describes {key}. {_FROM_CLUSTER_HINT}")
 
         path = self.options.site or DEFAULT_SITE_FILE
         clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
         cluster = clusters.get(key)
         if cluster is None:
             hint = did_you_mean(key, clusters) or "."  # a suggestion brings its own question mark
-            message = f"{path} has no cluster {key}{hint} {FROM_CLUSTER_HINT}, or correct --cluster"
+            message = f"{path} has no cluster {key}{hint} {_FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
         blueprint, assumed_sizes = blueprint_from_site(site, cluster)
         if assumed_sizes:
             sizes = ", ".join(assumed_sizes)
-            print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {FROM_CLUSTER_HINT}")
+            print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {_FROM_CLUSTER_HINT}")
         return blueprint
 
 
@@ -198,7 +198,7 @@ def _load_blueprint(source: ClusterSource) -> Blueprint:
         )
 
     machines = sum(pool.replicas for pool in blueprint.pools)
-    if machines > MANY_MACHINES:
+    if machines > _MANY_MACHINES:
         print_message(
             f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
             "with a small pool, or lower the replicas in a snapshot from --save FILE."
@@ -282,7 +282,7 @@ def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < MIN_PLAUSIBLE_DELETION:
+    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < _MIN_PLAUSIBLE_DELETION:
         return None
     return measured
 

@@ -15,10 +15,10 @@ from guards.shared.canary import parse_canary
 from guards.shared.check_specs import decode_checks
 from workflows.rehearse.surroundings import SimulatedEnvironment
 
-STANDSTILL_MARGIN = timedelta(minutes=30)
+_STANDSTILL_MARGIN = timedelta(minutes=30)
 """How long a run may stand still beyond its own timers, which covers the back-off of Cluster API's controllers."""
-MAX_IDLE_SUSPENSIONS = 20  # how often a run may be suspended while no machine changes
-CHECK_INTERVAL_SECONDS = 60
+_MAX_IDLE_SUSPENSIONS = 20  # how often a run may be suspended while no machine changes
+_CHECK_INTERVAL_SECONDS = 60
 
 MachineStates = list[tuple[str, bool]]  # the name of each machine, and whether it is in service
 
@@ -49,7 +49,7 @@ class Watchdog:
     def count_suspension(self, wait: Wait) -> None:
         """Count a wait for a window or an approval. Raise RunHeld if there were too many since a machine changed."""
         self._idle_suspensions += 1
-        if self._idle_suspensions > MAX_IDLE_SUSPENSIONS:
+        if self._idle_suspensions > _MAX_IDLE_SUSPENSIONS:
             raise RunHeld(wait.finding)
 
     def _detect_standstill(self, pod: Object, last_states: MachineStates, changed_at: float) -> None:
@@ -68,7 +68,9 @@ class Watchdog:
         idle_seconds = now - idle_since
         if idle_seconds > _longest_standstill(self._parameters).total_seconds():
             raise RunHeld(*self._get_findings())
-        self._simulation.engine.after(CHECK_INTERVAL_SECONDS, partial(self._detect_standstill, pod, states, changed_at))
+        self._simulation.engine.after(
+            _CHECK_INTERVAL_SECONDS, partial(self._detect_standstill, pod, states, changed_at)
+        )
 
     def _machine_states(self) -> MachineStates:
         return [(machine.name, machine.is_serving) for machine in self._simulation.machines()]
@@ -82,4 +84,4 @@ def _longest_standstill(parameters: Parameters) -> timedelta:
     stable_seconds = max((check.stable_seconds for check in checks), default=0)
     timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
     remediation = parameters.max_remediations * (parameters.stuck_after + timeout)
-    return soak + timedelta(seconds=stable_seconds) + timeout + remediation + STANDSTILL_MARGIN
+    return soak + timedelta(seconds=stable_seconds) + timeout + remediation + _STANDSTILL_MARGIN

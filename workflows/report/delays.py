@@ -23,15 +23,15 @@ from guards.shared.messages.rules import GATE_RULES, PRECONDITION_RULES
 from guards.shared.messages.text import split_clauses
 from workflows.report.record import Delay, Slot
 
-MIN_DELAY = timedelta(minutes=1)  # a shorter delay is the ordinary overhead of polls and pods
-MIN_FINAL_DELAY = timedelta(minutes=2)  # higher, because a run's last delay includes the final stability period
-PROGRESS_RULES = ("next", "permit")  # they announce that nothing holds the next machine any more
-TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
+_MIN_DELAY = timedelta(minutes=1)  # a shorter delay is the ordinary overhead of polls and pods
+_MIN_FINAL_DELAY = timedelta(minutes=2)  # higher, because a run's last delay includes the final stability period
+_PROGRESS_RULES = ("next", "permit")  # they announce that nothing holds the next machine any more
+_TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other delay, so they explain the least."""
-UNUSED_PERMIT_RULES = ("back-off", "unused-permit")  # they report a permit which Cluster API has not used yet
-HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
+_UNUSED_PERMIT_RULES = ("back-off", "unused-permit")  # they report a permit which Cluster API has not used yet
+_HOLD_RULES = {*GATE_RULES, *PRECONDITION_RULES, "window", "paused", "hold", "in-place", "required-condition", "G4"}
 """The rules that name a specific cause for a delay. G4 reports an unreliable view of the cluster."""
-UNEXPLAINED = Finding("", "the run recorded no reason")
+_UNEXPLAINED = Finding("", "the run recorded no reason")
 
 Period = tuple[datetime, datetime]  # a start and an end
 
@@ -61,7 +61,7 @@ def find_delays(
 
     long_delays = []
     for delay in delays:
-        threshold = MIN_FINAL_DELAY if delay.until == ended else MIN_DELAY
+        threshold = _MIN_FINAL_DELAY if delay.until == ended else _MIN_DELAY
         if delay.duration >= threshold:
             long_delays.append(delay)
     return tuple(sorted(long_delays, key=lambda delay: delay.since))
@@ -97,7 +97,7 @@ class _ReasonTracker:
 
     def __init__(self) -> None:
         self._holds: list[FindingReported] = []
-        self._finding_without_hold = UNEXPLAINED
+        self._finding_without_hold = _UNEXPLAINED
 
     @property
     def current_finding(self) -> Finding:
@@ -113,16 +113,16 @@ class _ReasonTracker:
 
     def apply_finding(self, event: FindingReported | PermitChanged) -> None:
         rule = event.finding.rule
-        if rule in PROGRESS_RULES:
+        if rule in _PROGRESS_RULES:
             # Only the holds of the same poll still apply.
             self._holds = [hold for hold in self._holds if hold.at == event.at]
             self._finding_without_hold = event.finding
-        elif rule in TURN_RULES:
+        elif rule in _TURN_RULES:
             # The workers report `order` for as long as the control plane rolls out. That must not replace the reason
             # for which the control plane itself is waiting.
-            if rule != "order" or self._finding_without_hold is UNEXPLAINED:
+            if rule != "order" or self._finding_without_hold is _UNEXPLAINED:
                 self._finding_without_hold = event.finding
-        elif isinstance(event, FindingReported) and event.rule in HOLD_RULES:
+        elif isinstance(event, FindingReported) and event.rule in _HOLD_RULES:
             self._holds.append(event)
 
 
@@ -173,7 +173,7 @@ def _join_if_same_cause(first: Delay, second: Delay, *, is_new_hook: bool) -> De
 
     All hooks share one rule, so `is_new_hook` tells that `second` belongs to another group of hooks.
     """
-    if first.rule in PROGRESS_RULES and second.rule in UNUSED_PERMIT_RULES:
+    if first.rule in _PROGRESS_RULES and second.rule in _UNUSED_PERMIT_RULES:
         # A run reports an unused permit only after a while. The delay began with the permit.
         return Delay(since=first.since, until=second.until, rule=second.rule, what=second.what)
     if first.rule == second.rule and not is_new_hook:
@@ -192,7 +192,7 @@ def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
     for reason in reversed(reasons):
         if reason.since <= instant:
             return reason.finding
-    return UNEXPLAINED
+    return _UNEXPLAINED
 
 
 def _first_clause(finding: Finding) -> str:

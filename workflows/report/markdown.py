@@ -9,7 +9,7 @@ from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary
 from workflows.report.record import Report, Slot
 
-SPECIAL_CHARACTERS = re.compile(r"([\\`*_\[\]<>|#])")
+_SPECIAL_CHARACTERS = re.compile(r"([\\`*_\[\]<>|#])")
 
 
 def render_markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
@@ -67,4 +67,4 @@ def _row(cells: Sequence[str]) -> str:
 
 
 def _escape(text: str) -> str:
-    return SPECIAL_CHARACTERS.sub(r"\\\1", printable(text, sys.maxsize))
+    return _SPECIAL_CHARACTERS.sub(r"\\\1", printable(text, sys.maxsize))

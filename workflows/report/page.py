@@ -21,11 +21,11 @@ from workflows.report.record import Line, Mark, Report, Slot, Span
 from workflows.report.style import STYLE
 from workflows.report.summary import DelayGroup
 
-CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'unsafe-inline'"  # the browser may run or load nothing
-TICK_INTERVAL_MINUTES = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)  # longer runs get whole days
-MAX_TICKS = 6  # as many labels as fit side by side on a phone
-MINUTES_PER_DAY = 1440
-CSS_CLASSES = {
+_CONTENT_SECURITY_POLICY = "default-src 'none'; style-src 'unsafe-inline'"  # the browser may run or load nothing
+_TICK_INTERVAL_MINUTES = (1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720)  # longer runs get whole days
+_MAX_TICKS = 6  # as many labels as fit side by side on a phone
+_MINUTES_PER_DAY = 1440
+_CSS_CLASSES = {
     MachineState.READY: "ready",
     MachineState.DELETING: "deleting",
     MachineState.ABSENT: "absent",
@@ -49,7 +49,7 @@ def render_page(report: Report, *, everything: bool = False) -> str:
     title = f"{report.namespace}/{report.cluster}: {report.run.name}"
     return (
         f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n'
-        f'<meta http-equiv="Content-Security-Policy" content="{CONTENT_SECURITY_POLICY}">\n'
+        f'<meta http-equiv="Content-Security-Policy" content="{_CONTENT_SECURITY_POLICY}">\n'
         f'<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         f"<title>{escape(title)}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n"
         + "\n".join(body)
@@ -184,7 +184,7 @@ class _Axis:
     def ticks(self) -> Iterator[tuple[float, str]]:
         """Yield the position and the label of each axis tick, at round clock times."""
         minutes = self._minutes_per_tick()
-        label_format = "%H:%M" if minutes < MINUTES_PER_DAY else "%m-%d"
+        label_format = "%H:%M" if minutes < _MINUTES_PER_DAY else "%m-%d"
         interval_seconds = minutes * 60
         timestamp = ceil(self.since.timestamp() / interval_seconds) * interval_seconds
         while timestamp <= self.until.timestamp():
@@ -193,11 +193,11 @@ class _Axis:
             timestamp += interval_seconds
 
     def _minutes_per_tick(self) -> int:
-        minimum = (self.until - self.since).total_seconds() / 60 / MAX_TICKS
-        for minutes in TICK_INTERVAL_MINUTES:
+        minimum = (self.until - self.since).total_seconds() / 60 / _MAX_TICKS
+        for minutes in _TICK_INTERVAL_MINUTES:
             if minutes >= minimum:
                 return minutes
-        return ceil(minimum / MINUTES_PER_DAY) * MINUTES_PER_DAY
+        return ceil(minimum / _MINUTES_PER_DAY) * _MINUTES_PER_DAY
 
 
 def _render_timeline(report: Report, slots: Sequence[Slot], delay_groups: Sequence[DelayGroup]) -> str:
@@ -230,7 +230,7 @@ def _render_legend(slots: Sequence[Slot], delay_groups: Sequence[DelayGroup]) ->
         drawn_states.update(span.state for span in slot.spans)
 
     entries = []
-    for state, css_class in CSS_CLASSES.items():
+    for state, css_class in _CSS_CLASSES.items():
         if state in drawn_states:
             entries.append(f'<span><i class="{css_class}"></i>{state}</span>')
     if delay_groups:
@@ -271,7 +271,7 @@ def _render_span_bar(axis: _Axis, span: Span) -> str:
     description = f"{span.machine} {span.state}"
     if span.waits_for:
         description += f": {span.waits_for}"
-    return _render_bar(axis, CSS_CLASSES[span.state], span.since, span.until, description)
+    return _render_bar(axis, _CSS_CLASSES[span.state], span.since, span.until, description)
 
 
 def _render_bar(axis: _Axis, css_class: str, since: datetime, until: datetime, description: str) -> str:

@@ -30,7 +30,7 @@ from guards.core.history import Event, EventsDropped, MachineChanged, MachineSta
 from guards.core.model import Machine, Ready
 from workflows.report.record import Slot, Span
 
-VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
+_VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
 _SHARED_SCOPE = "cluster"  # in a run of an earlier release, the control plane and the workers shared one budget
 
 
@@ -107,7 +107,7 @@ class _Replica:
 
     def is_vacant_for(self, event: MachineChanged) -> bool:
         """Return whether the new machine in `event` could be the replacement for this replica's removed machine."""
-        if self.state not in VACANT_STATES:
+        if self.state not in _VACANT_STATES:
             return False
         if self.scope not in (event.scope, _SHARED_SCOPE):
             return False
@@ -166,7 +166,7 @@ class _Replicas:
     def _reset_states(self, at: datetime) -> None:
         """Reset all replicas when a step starts. Its first poll then reports every machine that is not Ready."""
         for replica in self.histories:
-            is_being_replaced = replica.state in VACANT_STATES or replica.state is MachineState.STARTING
+            is_being_replaced = replica.state in _VACANT_STATES or replica.state is MachineState.STARTING
             state = MachineState.ABSENT if is_being_replaced else MachineState.READY
             replica.enter_state(at, state, replica.machine)
 

@@ -36,7 +36,7 @@ MAX_MESSAGE_CHARS = 2_000
 _MAX_DELAY_REASON_CHARS = 300
 _MAX_TABLE_REASON_CHARS = 50
 REMEDIATION_RULE = "act"  # reports a reboot or a deletion by the run
-NOTABLE_RULES = (REMEDIATION_RULE, "G4", "G6")
+_NOTABLE_RULES = (REMEDIATION_RULE, "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
 
 They report a remediation, an unreliable view of the cluster, and a machine that belongs to no pool.
@@ -182,7 +182,7 @@ def select_notices(report: Report) -> list[Mark]:
 
 
 def _is_notable(rule: str) -> bool:
-    return rule in NOTABLE_RULES or look_up_rule(rule).is_warning
+    return rule in _NOTABLE_RULES or look_up_rule(rule).is_warning
 
 
 def _first_clause(event: Mark) -> str:

@@ -17,7 +17,7 @@ from workflows.report.record import Mark, Report, Slot
 from workflows.terminal.layout import format_table, wrap_text
 
 MAX_WIDTH = 100
-BASE_LINE_BUDGET = 24  # besides one line for each machine
+_BASE_LINE_BUDGET = 24  # besides one line for each machine
 _MIN_MACHINE_LINES = 6  # the budget always allows for this many machines, even if the report has fewer
 _INDENT = "  "
 _EVENT_INDENT = " " * len("12:34  ")  # aligns the later lines of an event with the text after its time
@@ -30,7 +30,7 @@ def render_text(report: Report, width: int = sys.maxsize, *, everything: bool = 
     and the machines are always shown.
     """
     slots = summary.select_slots(report, everything=everything)
-    max_lines = BASE_LINE_BUDGET + max(len(slots), _MIN_MACHINE_LINES)
+    max_lines = _BASE_LINE_BUDGET + max(len(slots), _MIN_MACHINE_LINES)
     essentials = _essential_lines(report, slots, width, max_lines, everything=everything)
     yield from essentials
 

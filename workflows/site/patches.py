@@ -22,12 +22,12 @@ from workflows.yamls.reading import InvalidYaml
 KEEP_BOM_KEY = "keepBom"
 """The key beside `file` that keeps the file's byte order mark (BOM) in the patch, as earlier releases did."""
 
-NON_STRING_FIELDS = re.compile(
+_NON_STRING_FIELDS = re.compile(
     r"permissions|mode|defaultMode|mtu|port|debug|persist|wipe|dhcp|ignore|rbac|stableHostname|insecureSkipVerify"
     r"|enabled|disabled|\w+Enabled|(allow|disable|rotate|skip)[A-Z]\w+"
 )
 """Matches the Talos config fields that hold a boolean or number. There, spelling is free: `0o644` equals `420`."""
-STRING_MAP_FIELDS = re.compile(
+_STRING_MAP_FIELDS = re.compile(
     r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]nnotations|Taints|Args|Headers|Tags)"
 )
 """Matches the names of Talos config maps, such as `sysctls` or `nodeLabels`, whose values are all strings."""
@@ -167,4 +167,4 @@ def _is_non_string_field(keys: tuple[str, ...]) -> bool:
     """Return whether Talos reads the field at this path as a boolean or a number."""
     key = keys[-1] if keys else ""
     parent = keys[-2] if len(keys) > 1 else ""
-    return bool(NON_STRING_FIELDS.fullmatch(key)) and not STRING_MAP_FIELDS.fullmatch(parent)
+    return bool(_NON_STRING_FIELDS.fullmatch(key)) and not _STRING_MAP_FIELDS.fullmatch(parent)

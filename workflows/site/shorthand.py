@@ -16,7 +16,7 @@ from workflows.yamls.located import YamlNode
 from workflows.yamls.mistakes import Mistake
 
 _EVERY_ITEM = "*"  # in a path, stands for every item of a list
-POOL_PATHS = (("controlPlane",), ("workers", _EVERY_ITEM))
+_POOL_PATHS = (("controlPlane",), ("workers", _EVERY_ITEM))
 PATCHES_KEY = "strategicPatches"
 
 
@@ -52,7 +52,7 @@ class _Expander:
         return expanded
 
     def expand_cluster(self, cluster: YamlNode) -> YamlNode:
-        for path in POOL_PATHS:
+        for path in _POOL_PATHS:
             cluster = _apply_at(cluster, path, partial(self._expand_pool, cluster))
         return cluster
 

@@ -16,7 +16,7 @@ from workflows.live.hook_log import format_hook_log
 from workflows.live.situation import Situation
 from workflows.status.explain import MAX_DETAIL_LENGTH, MAX_SENTENCE_LENGTH, Advice, build_advice
 
-COMMAND_INDENT = "      "
+_COMMAND_INDENT = "      "
 OTHERWISE_HEADING = "Otherwise:"  # for the remedies that lose nothing, after one that finishes a revert
 _HEADING_BY_RISK = {
     Risk.NOTHING: "What to do:",
@@ -88,7 +88,7 @@ def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Itera
     for line in rest:
         yield f"    {line}"
     for command in commands:
-        yield COMMAND_INDENT + printable(command, sentences.UNLIMITED)
+        yield _COMMAND_INDENT + printable(command, sentences.UNLIMITED)
 
 
 def _break_at_commas(text: str) -> Iterator[str]:

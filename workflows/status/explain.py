@@ -39,7 +39,7 @@ from workflows.status.rollout_state import (
     progress_lines,
 )
 
-MAX_HEADLINE_LENGTH = 110
+_MAX_HEADLINE_LENGTH = 110
 MAX_DETAIL_LENGTH = 200  # `status` shows whole messages
 MAX_SENTENCE_LENGTH = 1000  # before a sentence is shortened or broken into lines
 _RULE_TAG_WIDTH = 25  # kept free in a line of details for a rule's ID, such as ` [budget]`
@@ -171,14 +171,14 @@ def _headline(worst: Insight) -> str:
     text = printable(clauses[0], MAX_SENTENCE_LENGTH)
 
     # Drop one trailing phrase at a time, and never leave a parenthesis open.
-    while len(text) > MAX_HEADLINE_LENGTH:
+    while len(text) > _MAX_HEADLINE_LENGTH:
         end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
         if end <= 0:
             break
         text = text[:end]
         if text.count("(") > text.count(")"):
             text = text[: text.rindex("(")].rstrip()
-    return printable(text, MAX_HEADLINE_LENGTH)
+    return printable(text, _MAX_HEADLINE_LENGTH)
 
 
 def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:

@@ -5,7 +5,7 @@ come and go during every healthy rollout. Each is therefore printed only once, a
 
 The caller passes each poll's `Status` to `ProgressLog.new_entries`. A *wait* here is a notice or a running drain. If
 it ends within its grace period, it is never printed. Once printed, it is remembered until it has been absent for
-`NOTICE_GRACE`, and only after that can it be printed again.
+`_NOTICE_GRACE`, and only after that can it be printed again.
 """
 
 from collections.abc import Iterator
@@ -20,11 +20,11 @@ from workflows.live.notices.runs import RUN_ENDING_KEY
 from workflows.live.output.document import Status
 from workflows.live.progress import STEADY_PHASES, Delay, Phase
 
-NOTICE_GRACE = timedelta(seconds=30)
+_NOTICE_GRACE = timedelta(seconds=30)
 """How long a notice must last before it is printed. A run resolves most sooner, or fails and reports them itself."""
-DRAIN_GRACE = timedelta(seconds=60)
+_DRAIN_GRACE = timedelta(seconds=60)
 """How long a drain must last before its cause is printed. A pod has 30 s to terminate by default."""
-ENDING_GRACE = timedelta(minutes=5)
+_ENDING_GRACE = timedelta(minutes=5)
 """The grace once a step has failed. Argo still runs the exit handler, and the run's result then has the cause."""
 _ROUTINE_RULES = ("next", "order", "budget", "replacement", "version-skew")
 """The rules that hold machines in every healthy rollout, simply because they are replaced one after another."""
@@ -125,11 +125,11 @@ class ProgressLog:
                 yield waits[key].entry
 
     def _forget_ended_waits(self, waits: dict[object, _Wait], now: datetime) -> None:
-        """Note which printed waits still last, and forget those that have been absent for `NOTICE_GRACE`."""
+        """Note which printed waits still last, and forget those that have been absent for `_NOTICE_GRACE`."""
         for key, seen_at in list(self._printed_last_seen_at.items()):
             if key in waits:
                 self._printed_last_seen_at[key] = now
-            elif now - seen_at > NOTICE_GRACE:
+            elif now - seen_at > _NOTICE_GRACE:
                 # A wait that vanishes only briefly, as between two steps, is not forgotten and printed again.
                 del self._printed_last_seen_at[key]
 
@@ -173,10 +173,10 @@ def _current_waits(status: Status) -> Iterator[tuple[object, _Wait]]:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", _MAX_ENTRY_LENGTH)
             describe_command = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
-            yield machine.name, _Wait(LogEntry(text, (describe_command,)), DRAIN_GRACE)
+            yield machine.name, _Wait(LogEntry(text, (describe_command,)), _DRAIN_GRACE)
 
     is_ending = any(notice.key == RUN_ENDING_KEY for notice in status.insights)
-    usual_grace = ENDING_GRACE if is_ending else NOTICE_GRACE
+    usual_grace = _ENDING_GRACE if is_ending else _NOTICE_GRACE
     for notice in status.insights:
         is_problem = notice.level is not Level.INFO
         if not is_problem and _is_expected(notice):

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from rich.live import Live
     from rich.text import Text
 
-PIPE_WIDTH_COLUMNS = 100  # when there is no terminal
+_PIPE_WIDTH_COLUMNS = 100  # when there is no terminal
 _COMMAND_INDENT = " " * len("00:00:00   ")
 MAX_POLL_INTERVAL = timedelta(seconds=10)  # a watch event triggers a poll earlier
 _MAX_SUBJECT_LENGTH = 300
@@ -185,7 +185,7 @@ def _can_redraw(console: "Console") -> bool:
 
 
 def _output_width(console: "Console") -> int:
-    return console.width if _can_redraw(console) else PIPE_WIDTH_COLUMNS
+    return console.width if _can_redraw(console) else _PIPE_WIDTH_COLUMNS
 
 
 def _rich_text(lines: Iterable[StyledLine]) -> "Text":

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from workflows.live.situation import Situation
 
 
-NO_ACTIVE_RUN_MESSAGE = "no run is active; waiting for the next one. For the last one: capi-rollout report"
+_NO_ACTIVE_RUN_MESSAGE = "no run is active; waiting for the next one. For the last one: capi-rollout report"
 
 
 def watch_run(  # noqa: PLR0913 - the options of two commands
@@ -46,7 +46,7 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
             on_poll(situation)
 
     def announce_idle() -> None:
-        print_message(NO_ACTIVE_RUN_MESSAGE)
+        print_message(_NO_ACTIVE_RUN_MESSAGE)
 
     display: AbstractContextManager[Callable[[Status], None]]
     if form is StreamFormat.JSON:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 
 
-MAX_LINE_CHARS = 8_192  # of a line on stderr; equals the byte limit of a run's summary
+_MAX_LINE_CHARS = 8_192  # of a line on stderr; equals the byte limit of a run's summary
 
 
 class OutputFormat(StrEnum):
@@ -154,7 +154,7 @@ def handle_command_errors(command: Callable[P, None]) -> Callable[P, None]:
 
 def _print_to_stderr(text: str, **style: Any) -> None:
     """Print text to stderr without control characters, because much of it comes from untrusted sources."""
-    lines = (printable(line, MAX_LINE_CHARS) for line in with_invoked_name(text).split("\n"))
+    lines = (printable(line, _MAX_LINE_CHARS) for line in with_invoked_name(text).split("\n"))
     # Without `file`, typer bypasses a live display, whose next redraw then erases the line.
     typer.secho("\n".join(lines), file=sys.stderr, err=True, color=_colour_override(), **style)
 

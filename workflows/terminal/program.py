@@ -11,7 +11,7 @@ _SUBCOMMANDS = (
     "approve|brake|connect|doctor|drill|explain|export|gate open|gate close|gate skip|init|install|plan|rehearse|"
     "release|report|runs|schema|status|stop|submit|uninstall|verify|watch"
 )
-PROGRAM_NAME_PATTERN = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE_COMMAND}) (?=(?:{_SUBCOMMANDS})(?![\w-]))"
+_PROGRAM_NAME_PATTERN = rf"(?<![\w/=.-])(?:{PROGRAM}|{MODULE_COMMAND}) (?=(?:{_SUBCOMMANDS})(?![\w-]))"
 """Regex that finds the program name in a suggested command, such as `capi-rollout` in `capi-rollout status`.
 
 It matches only before a subcommand, because some Kubernetes objects and folders are named `capi-rollout` too.
@@ -27,4 +27,4 @@ def invoked_name() -> str:
 
 def with_invoked_name(text: str) -> str:
     """Give each `capi-rollout` command in the text the program name that the user has typed."""
-    return re.sub(PROGRAM_NAME_PATTERN, lambda _: f"{invoked_name()} ", text)
+    return re.sub(_PROGRAM_NAME_PATTERN, lambda _: f"{invoked_name()} ", text)

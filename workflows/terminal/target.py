@@ -47,11 +47,11 @@ class ErrorHints:
     invalid_parameters_hint: str = "the same command with --help"
 
 
-CLI_HINTS = ErrorHints()
+_CLI_HINTS = ErrorHints()
 
 
 def build_target(
-    site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: ErrorHints = CLI_HINTS
+    site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: ErrorHints = _CLI_HINTS
 ) -> Target:
     """Return the cluster and run parameters that a command acts on. Raise `CommandError` if a value is invalid.
 
@@ -140,7 +140,7 @@ def split_cluster_argument(arguments: dict[str, str]) -> dict[str, str]:
     return arguments | {"clusterName": name, "clusterNamespace": namespace}
 
 
-def parse_run_parameters(arguments: dict[str, str], hints: ErrorHints = CLI_HINTS) -> Parameters:
+def parse_run_parameters(arguments: dict[str, str], hints: ErrorHints = _CLI_HINTS) -> Parameters:
     """Parse and validate the run parameters. Raise one `CommandError` that names all the invalid ones."""
     try:
         return read_parameters(arguments)

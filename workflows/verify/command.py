@@ -29,7 +29,7 @@ examples:
   capi-rollout verify . -o github              pull request annotations
   capi-rollout verify . -o sarif > verify.sarif
 """
-DEFAULT_COMMIT = "HEAD"  # to compare the tree with
+_DEFAULT_COMMIT = "HEAD"  # to compare the tree with
 
 
 @handle_command_errors
@@ -58,7 +58,7 @@ def verify(
     folder, selected_files = _folder_and_files(paths)
     try:
         options = VerifyOptions(
-            base_revision=DEFAULT_COMMIT if since is None else since,
+            base_revision=_DEFAULT_COMMIT if since is None else since,
             exclude_patterns=tuple(exclude or ()),
             selected_paths=selected_files,
             helm_path=find_helm(helm),

@@ -13,7 +13,7 @@ from workflows.gitops.verification import RULES, Severity, VerifyFinding, Verify
 from workflows.terminal.shell import escape_unprintable
 from workflows.verify.form import ReportFormat
 
-LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
+_LEVEL_SYMBOLS = {Severity.ERROR: "✖", Severity.WARNING: "⚠"}
 SARIF_SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
@@ -51,7 +51,7 @@ def format_summary(report: VerifyReport) -> str:
 
 def _format_table_entry(finding: VerifyFinding) -> str:
     where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
-    heading = f"{LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}"
+    heading = f"{_LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}"
     return f"{heading}\n  {escape_unprintable(finding.message)}\n  next: {finding.next_command}"
 
 

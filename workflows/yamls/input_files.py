@@ -10,10 +10,10 @@ from guards.shared.files import read_limited
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
-MAX_BYTES = 4 * MIB
+_MAX_BYTES = 4 * MIB
 """The maximum size of an input file, and of its text after aliases are expanded."""
-MAX_VALUES = 500_000
-MAX_LEVELS = 64
+_MAX_VALUES = 500_000
+_MAX_LEVELS = 64
 BOM = "\N{ZERO WIDTH NO-BREAK SPACE}"
 
 ReadFile = Callable[[Path], str]
@@ -30,7 +30,7 @@ class InputLimitExceeded(Exception):
 
 def read_text(path: Path) -> str:
     """Return the text with LF line endings. A UTF-8 byte order mark is kept. Raises OSError, UnicodeDecodeError."""
-    data = read_limited(path, MAX_BYTES)
+    data = read_limited(path, _MAX_BYTES)
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # what `>` writes in Windows PowerShell
     text = data.decode("utf-16" if is_utf16 else "utf-8")
     return re.sub(r"\r\n?", "\n", text)
@@ -43,7 +43,7 @@ def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
     """
     first_line = SourceLocation(path, before + 1)
     quota = ValueQuota()
-    quota.remaining = MAX_VALUES
+    quota.remaining = _MAX_VALUES
 
     try:
         roots = list(parse_documents(text, path, before, quota))
@@ -53,7 +53,7 @@ def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:
             raise InvalidYaml(error.place, explanation) from error
         raise
     except YamlLimitExceeded as error:
-        raise InputLimitExceeded(first_line, f"too large: the limit is {MAX_VALUES:,} values") from error
+        raise InputLimitExceeded(first_line, f"too large: the limit is {_MAX_VALUES:,} values") from error
     except RecursionError as error:
         raise _too_deep(first_line) from error
     except UnicodeEncodeError as error:
@@ -85,7 +85,7 @@ def _check_expanded(level: list[YamlNode], start: SourceLocation) -> None:
     Even a small file can do that. The documents are walked breadth first, starting with their roots as `level`.
     """
     characters = 0
-    for _ in range(MAX_LEVELS):
+    for _ in range(_MAX_LEVELS):
         children: list[YamlNode] = []
         for node in level:
             children += [*node.entries().values(), *node.items()]
@@ -97,9 +97,9 @@ def _check_expanded(level: list[YamlNode], start: SourceLocation) -> None:
 
     if level:
         raise _too_deep(level[0].place)
-    if characters > MAX_BYTES:
-        raise InputLimitExceeded(start, f"too large with its aliases expanded: the limit is {MAX_BYTES // MIB} MiB")
+    if characters > _MAX_BYTES:
+        raise InputLimitExceeded(start, f"too large with its aliases expanded: the limit is {_MAX_BYTES // MIB} MiB")
 
 
 def _too_deep(place: SourceLocation) -> InputLimitExceeded:
-    return InputLimitExceeded(place, f"nested too deeply: the limit is {MAX_LEVELS} levels")
+    return InputLimitExceeded(place, f"nested too deeply: the limit is {_MAX_LEVELS} levels")

@@ -13,7 +13,7 @@ Keys = Sequence[str | int]
 Section = tuple[str, ...]
 """The path of a mapping, without list indexes."""
 
-EXPECTED_BY_ERROR_TYPE = {
+_EXPECTED_BY_ERROR_TYPE = {
     "string_type": "a string (quote it if it looks like a number)",
     "int_type": "an integer",
     "bool_type": "true or false",
@@ -91,7 +91,7 @@ def _describe_problem(
     elif error_type == "string_pattern_mismatch":
         expected = pattern_descriptions[context["pattern"]]
     else:
-        expected = EXPECTED_BY_ERROR_TYPE[error_type].format(**context)
+        expected = _EXPECTED_BY_ERROR_TYPE[error_type].format(**context)
     if error_type == "string_type" and node.raw_text:
         # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
         return f"seen {node.raw_text}, expected {expected}"

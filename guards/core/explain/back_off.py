@@ -23,8 +23,8 @@ from guards.shared.durations import format_duration
 
 DEFAULT_SYNC_PERIOD = timedelta(minutes=10)  # that of Cluster API's controllers; a resync ends any back-off
 MAX_BACK_OFF = timedelta(minutes=17)  # controller-runtime waits at most 1,000 s after a rejected write
-SYNC_JITTER_FACTOR = 1.1  # controller-runtime may lengthen the sync period by up to a tenth
-RECONCILE_DELAY = timedelta(seconds=24)  # the estimated time from a resync until the object is reconciled
+_SYNC_JITTER_FACTOR = 1.1  # controller-runtime may lengthen the sync period by up to a tenth
+_RECONCILE_DELAY = timedelta(seconds=24)  # the estimated time from a resync until the object is reconciled
 RESYNCING_PROVIDERS = ("kubeadm",)
 """The control-plane providers that are assumed to retry a rejected write at their next periodic resync.
 
@@ -54,7 +54,7 @@ def max_retry_delay(poll: Poll, pool: Pool) -> timedelta:
     sync_period = _sync_period(poll, pool)
     if not sync_period:
         return MAX_BACK_OFF
-    return min(sync_period * SYNC_JITTER_FACTOR + RECONCILE_DELAY, MAX_BACK_OFF)
+    return min(sync_period * _SYNC_JITTER_FACTOR + _RECONCILE_DELAY, MAX_BACK_OFF)
 
 
 def _sync_period(poll: Poll, pool: Pool) -> timedelta:

@@ -26,7 +26,7 @@ from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
 
-MAX_REPORTED_DELETIONS = 3  # at a time, the oldest first
+_MAX_REPORTED_DELETIONS = 3  # at a time, the oldest first
 
 _ETCD_HOOKS = ("kcp-cleanup", "tcp-cleanup", "rke2-cleanup", "etcd")
 """Parts of the names of the pre-terminate hooks in which control-plane providers remove an etcd member."""
@@ -41,7 +41,7 @@ def find_stuck_deletions(poll: Poll) -> Iterator[Finding]:
     overdue.sort(key=itemgetter(0))
 
     provider_findings = {finding.machine: finding for finding in provider_deletion_findings(poll)}
-    for since, machine in overdue[:MAX_REPORTED_DELETIONS]:
+    for since, machine in overdue[:_MAX_REPORTED_DELETIONS]:
         finding = _describe_stuck_deletion(poll, machine, since)
         provider_finding = provider_findings.get(machine.name)
         if provider_finding is None:

@@ -16,7 +16,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
 
-MAX_WARNINGS = 3
+_MAX_WARNINGS = 3
 
 
 def upcoming_storage_failures(poll: Poll) -> list[Finding]:
@@ -37,7 +37,7 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
         if is_setup_failure and key not in wait_keys and key not in findings:
             text = f"will be held when its turn comes: {outcome.message}"
             findings[key] = Finding(outcome.rule, text, outcome.pool_reference, remedies=outcome.remedies, key=key)
-    return list(findings.values())[:MAX_WARNINGS]
+    return list(findings.values())[:_MAX_WARNINGS]
 
 
 def _upcoming_blockers(poll: Poll, pool_plans: list[PoolGatePlan]) -> Iterator[PreconditionOutcome]:

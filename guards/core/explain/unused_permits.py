@@ -38,7 +38,7 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, multi_command_remedy, safe_remedy
 
 _UNKNOWN_CAUSE_AFTER = timedelta(minutes=2)  # until then, the provider may simply be waiting for a machine to boot
-EXPECTED_USE_TIME = timedelta(seconds=10)  # within this time, a controller that is not backing off uses a permit
+_EXPECTED_USE_TIME = timedelta(seconds=10)  # within this time, a controller that is not backing off uses a permit
 _CONTROLLERS = {
     "MachineDeployment": ("cluster-api", "capi-controller-manager"),
     "KubeadmControlPlane": ("control-plane-kubeadm", "capi-kubeadm-control-plane-controller-manager"),
@@ -58,7 +58,7 @@ class _UnusedPermit:
 
 def unused_permit_findings(poll: Poll) -> Iterator[Finding]:
     """Yield why a controller has not yet used its permit or override, for each such case."""
-    for unused in _permits_unused_for(poll, EXPECTED_USE_TIME):
+    for unused in _permits_unused_for(poll, _EXPECTED_USE_TIME):
         if unused.pool.paused_object_names or poll.snapshot.cluster.paused:
             continue  # a pause is reported separately
         if finding := _diagnose(poll, unused):

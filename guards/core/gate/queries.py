@@ -17,9 +17,9 @@ from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
 
-MAX_EXTRA_BASELINES = 2
+_MAX_EXTRA_BASELINES = 2
 """How many further baselines are read in case the controller picks another machine than the expected one."""
-BASELINE_LEAD_TIME = timedelta(minutes=5)
+_BASELINE_LEAD_TIME = timedelta(minutes=5)
 """How long before the end of a removal's waits the run begins to read its baseline."""
 
 
@@ -42,7 +42,7 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
         for removal in turn.removals:
             if not _may_go_soon(poll, turn, removal):
                 continue
-            limit = len(removal.machines) + MAX_EXTRA_BASELINES
+            limit = len(removal.machines) + _MAX_EXTRA_BASELINES
             likely_machines = removal_candidates(poll, turn.pool, removal)[:limit]
             for machine in likely_machines:
                 if needs_baseline(poll, removal, machine) and not find_stored_baseline(poll, machine.name):
@@ -55,7 +55,7 @@ def _may_go_soon(poll: Poll, turn: PoolGatePlan, removal: Removal) -> bool:
     if not waits:
         return removal in turn.allowed_removals
 
-    horizon = poll.snapshot.server_time + BASELINE_LEAD_TIME
+    horizon = poll.snapshot.server_time + _BASELINE_LEAD_TIME
     for wait in waits:
         ends_late = wait.until is not None and wait.until > horizon
         if wait.suspends or is_failing_check(wait) or ends_late:

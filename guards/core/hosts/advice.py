@@ -26,7 +26,7 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.preconditions import waiver_instructions
 
-SERVER_RESOURCE = "server.metal.sidero.dev"
+_SERVER_RESOURCE = "server.metal.sidero.dev"
 
 
 def host_waits(poll: Poll) -> list[Wait]:
@@ -199,7 +199,7 @@ def _build_remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
 
     Most remedies end in a reboot by hand. Sidero then erases the disks, so they say what must be verified first.
     """
-    describe = f"kubectl describe {SERVER_RESOURCE} {host.server_name}"
+    describe = f"kubectl describe {_SERVER_RESOURCE} {host.server_name}"
     if host.stage is HostStage.WIPING:
         text = f"read the errors of Sidero's agent on the console of {host}, and its events"
         return (inspection_remedy(text, describe),)
@@ -275,6 +275,6 @@ def _reboot_command(host: FreedHost) -> str:
         return ""
     address = shlex.quote(host.addresses[0])
     talosctl = f"talosctl -e {address} -n {address}"
-    is_free = f"kubectl get {SERVER_RESOURCE} {host.server_name} -o jsonpath={{.status.inUse}} | grep -qx false"
+    is_free = f"kubectl get {_SERVER_RESOURCE} {host.server_name} -o jsonpath={{.status.inUse}} | grep -qx false"
     is_this_host = f"{talosctl} get systeminformation -o yaml | grep -qi {host.server_name}"
     return f"{is_free} && {is_this_host} && {talosctl} reboot --mode powercycle --wait=false"

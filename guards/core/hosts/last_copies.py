@@ -30,7 +30,7 @@ from guards.core.wording import join_truncated
 from guards.shared.messages.remedies import Risk, safe_remedy
 from guards.shared.preconditions import is_waived
 
-MAX_RISKS = 3
+_MAX_RISKS = 3
 """How many risks are named for one host. They are stored in the Lease."""
 _NOT_WAIVABLE = ""
 """The name of a risk that no waiver can accept."""
@@ -51,7 +51,7 @@ def drop_waived_risks(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, 
     """Return the first few of the risks that the user has not waived, with the known ones before failed reads."""
     remaining = [risk for risk in risks if not (risk.waiver_name and _is_risk_waived(poll, risk.waiver_name))]
     remaining.sort(key=lambda risk: risk.is_failed_read)
-    return tuple(remaining[:MAX_RISKS])
+    return tuple(remaining[:_MAX_RISKS])
 
 
 def _is_risk_waived(poll: Poll, name: str) -> bool:

@@ -23,7 +23,7 @@ from guards.shared.values import TalosInstallation
 
 REBOOT_RESEND_DELAY = timedelta(minutes=2)
 """How long to wait before repeating a reboot request. Talos acknowledges a request first, and may then drop it."""
-MAX_REBOOT_REQUESTS = 3
+_MAX_REBOOT_REQUESTS = 3
 
 
 def manual_reboot_reason(poll: Poll, host: FreedHost) -> str:
@@ -84,8 +84,8 @@ def has_booted_again(host: FreedHost, answer: TalosInstallation) -> bool:
 
 def reboots_exhausted_reason(host: FreedHost) -> str:
     """Return why no further reboot request is sent, or "" if the limit has not been reached."""
-    if host.reboot_count >= MAX_REBOOT_REQUESTS:
-        return f"it has not acted on {MAX_REBOOT_REQUESTS} reboot requests"
+    if host.reboot_count >= _MAX_REBOOT_REQUESTS:
+        return f"it has not acted on {_MAX_REBOOT_REQUESTS} reboot requests"
     return ""
 
 

@@ -41,10 +41,10 @@ from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe, parse_probes
 
-MAX_TRACKED_HOSTS = 20
+_MAX_TRACKED_HOSTS = 20
 """The most hosts without a Machine that the Lease keeps. Hosts that nobody wipes would otherwise pile up."""
 
-MAX_STORED_PEERS = 20
+_MAX_STORED_PEERS = 20
 """The most peers whose names are stored in the Lease. The limit does not apply to a host that a run will reboot."""
 
 
@@ -122,7 +122,7 @@ def with_departures(poll: Poll) -> Poll:
     hosts = _update_from_machines(poll, hosts)
     hosts = without_permitted_peers(poll, hosts)
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
-    for host in vacated[:-MAX_TRACKED_HOSTS]:  # forget the oldest
+    for host in vacated[:-_MAX_TRACKED_HOSTS]:  # forget the oldest
         del hosts[host.server_name]
     return poll.with_run_state(freed_hosts=hosts)
 
@@ -352,7 +352,7 @@ def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
     """
     serving = tuple(serving_machine_names(poll))
     may_be_rebooted = bool(host.installation_id)  # a run reboots only a host whose Talos installation it has identified
-    is_worth_storing = may_be_rebooted or len(serving) <= MAX_STORED_PEERS
+    is_worth_storing = may_be_rebooted or len(serving) <= _MAX_STORED_PEERS
     return replace(
         host,
         already_down_peer_names=tuple(down_machine_names(poll)),

@@ -25,7 +25,7 @@ from guards.core.permits import Gate, Permit
 from guards.core.replacements import Replacement
 from guards.parameters import BudgetScope, Parameters, Scope
 
-MAX_REBOOT_DELAY = timedelta(seconds=90)
+_MAX_REBOOT_DELAY = timedelta(seconds=90)
 """How long a Machine can still be Ready after an in-place update that reboots its host."""
 
 
@@ -188,7 +188,7 @@ def _other_replacements(gate: Gate, at_risk: Sequence[str], removed_count: int) 
 def _assume_reboots(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot as if each machine that has just been updated in place had begun to reboot."""
     # A run expects no reboot from an update that is older than the run's timeout.
-    reboot_window = min(MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
+    reboot_window = min(_MAX_REBOOT_DELAY, parameters.control_plane_timeout, parameters.workers_timeout)
     machines = []
     for machine in snapshot.machines:
         updated_at = machine.update_changed_at

@@ -17,7 +17,7 @@ from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.parameters import Scope
 
-EQUAL_PRIORITY_AGE = timedelta(days=380)
+_EQUAL_PRIORITY_AGE = timedelta(days=380)
 """The age from which Cluster API's deletion priorities are equal, because they approach a limit."""
 
 
@@ -125,6 +125,6 @@ def _deletion_rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> _Deletio
     if machine.has_failed_health_condition or machine.in_place_update_message or not machine.node_name:
         return _DeletionRank(priority=1, tie_breaker=0)
 
-    age = min(snapshot.server_time - machine.created_at, EQUAL_PRIORITY_AGE).total_seconds()
+    age = min(snapshot.server_time - machine.created_at, _EQUAL_PRIORITY_AGE).total_seconds()
     tie_breakers = {"Oldest": age, "Newest": -age}
     return _DeletionRank(priority=0, tie_breaker=tie_breakers.get(pool.deletion_order, 0))

@@ -50,7 +50,7 @@ class RemediationAdvice:
     """Whether the run has no reboot or delete left that could help. The run then ends and reports `findings`."""
 
 
-NO_ADVICE = RemediationAdvice()
+_NO_ADVICE = RemediationAdvice()
 
 
 def list_talos_targets(poll: Poll, scope: Scope) -> tuple[TalosTarget, ...]:
@@ -80,7 +80,7 @@ def decide_remediation(poll: Poll, lease_state: LeaseState, scope: Scope, answer
         return RemediationAdvice(findings=(Finding("act", f"{pending}: waiting for confirmation"),))
     stuck = find_stuck_machine(poll, lease_state, scope)
     if stuck is None:
-        return NO_ADVICE
+        return _NO_ADVICE
 
     step = choose_escalation_step(stuck, poll, lease_state, answers)
     if isinstance(step, Finding):  # no action is left for this machine

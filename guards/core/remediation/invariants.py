@@ -17,7 +17,7 @@ from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder
 from guards.parameters import BudgetScope, Remediate, Scope
 
-MAX_EVIDENCE_AGE = timedelta(seconds=10)
+_MAX_EVIDENCE_AGE = timedelta(seconds=10)
 """How old the snapshot and the Talos responses may be when a reboot or delete is sent."""
 _ACTION_LIMIT_PERIOD = timedelta(hours=24)
 """The period to which `maxRemediations` applies."""
@@ -52,7 +52,7 @@ def is_evidence_too_old(snapshot: Snapshot, answers: TalosAnswers, now: datetime
     oldest = min(snapshot.taken_at, answers.begun_at)
     age_on_the_pod = now - oldest
     age_on_the_server = (now + server_ahead) - (oldest + snapshot.server_clock_offset)
-    return max(age_on_the_pod, age_on_the_server) > MAX_EVIDENCE_AGE
+    return max(age_on_the_pod, age_on_the_server) > _MAX_EVIDENCE_AGE
 
 
 def _check_cluster(order: RemediationOrder, poll: Poll, answers: TalosAnswers) -> Iterator[str]:

@@ -93,7 +93,7 @@ def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, rea
 
     # A machine that is not known to be up to date counts as outdated.
     outdated = [*machine.outdated_reasons, *_why_spec_is_unknown(machine, poll.snapshot)]
-    if outdated and not has_left_etcd(machine, poll.snapshot, answers):
+    if outdated and not _has_left_etcd(machine, poll.snapshot, answers):
         risk = "its replacement might be built from the old template again, so its controller must replace it"
         return _no_action_left(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
     return EscalationStep(Action.DELETE, reason)
@@ -107,7 +107,7 @@ def _why_spec_is_unknown(machine: Machine, snapshot: Snapshot) -> tuple[str, ...
     return ("its pool is not known",)
 
 
-def has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) -> bool:
+def _has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) -> bool:
     """Return whether a control-plane machine is proven to have left etcd.
 
     Remediation normally does not delete an outdated machine, but it may delete one that has left etcd.

@@ -8,12 +8,12 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.remediation.ladder import has_stayed_unreachable, is_answer_from
 
-CONFIRMATION_TIMEOUT = timedelta(minutes=5)
+_CONFIRMATION_TIMEOUT = timedelta(minutes=5)
 """How long to wait for a requested reboot or delete to take effect.
 
 After that, the request is assumed not to have been carried out.
 """
-BOOT_TOLERANCE = timedelta(seconds=30)
+_BOOT_TOLERANCE = timedelta(seconds=30)
 """The tolerated clock error: a boot that seems to precede the request by this much still confirms it."""
 
 
@@ -26,10 +26,10 @@ def determine_action_state(record: RemediationRecord, poll: Poll, answers: Talos
 
 
 def _state_of_delete(record: RemediationRecord, machine: Machine | None, poll: Poll) -> ActionState:
-    """Confirm a delete once the Machine is deleting or gone, and give up after `CONFIRMATION_TIMEOUT`."""
+    """Confirm a delete once the Machine is deleting or gone, and give up after `_CONFIRMATION_TIMEOUT`."""
     if machine is None or machine.deleting_since is not None:
         return ActionState.PROVEN
-    if poll.now - record.recorded_at >= CONFIRMATION_TIMEOUT:
+    if poll.now - record.recorded_at >= _CONFIRMATION_TIMEOUT:
         return ActionState.UNPROVEN
     return record.state
 
@@ -46,7 +46,7 @@ def _state_of_reboot(
     if isinstance(answer, TalosAnswer) and is_answer_from(machine, answer, poll.snapshot.machines):
         if _has_booted_since(record, answer, answers.begun_at):
             return ActionState.PROVEN
-        if poll.now - record.recorded_at >= CONFIRMATION_TIMEOUT:
+        if poll.now - record.recorded_at >= _CONFIRMATION_TIMEOUT:
             return ActionState.UNPROVEN
     if has_stayed_unreachable(machine, poll):
         return ActionState.NOT_BACK
@@ -58,7 +58,7 @@ def _has_booted_since(record: RemediationRecord, answer: TalosAnswer, asked_at: 
 
     Its boot time alone is not enough, because setting a clock shifts it. So its uptime must show the reboot too.
     """
-    earliest = record.recorded_at - BOOT_TOLERANCE
+    earliest = record.recorded_at - _BOOT_TOLERANCE
     boot_time_shows_it = datetime.fromtimestamp(answer.boot_time, UTC) >= earliest
     uptime_before = record.recorded_at - datetime.fromtimestamp(record.boot_time, UTC)
     up_since = asked_at - answer.uptime

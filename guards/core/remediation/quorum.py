@@ -19,7 +19,7 @@ from guards.core.wording import join_machine_names
 
 EtcdViewsByUid = Mapping[str, EtcdView | FailedQuery]
 AnswersByUid = Mapping[str, TalosAnswer | FailedQuery]
-NO_ANSWERS: AnswersByUid = {}
+_NO_ANSWERS: AnswersByUid = {}
 
 
 def quorum_size(voters: int) -> int:
@@ -28,7 +28,7 @@ def quorum_size(voters: int) -> int:
 
 
 def find_quorum_risks(
-    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = NO_ANSWERS
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = _NO_ANSWERS
 ) -> list[Finding]:
     """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
@@ -58,7 +58,7 @@ def find_quorum_risks(
 
 
 def is_etcd_member(
-    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = NO_ANSWERS
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = _NO_ANSWERS
 ) -> bool | None:
     """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
     if not peers or any(_peer_problems(peers, etcd)):

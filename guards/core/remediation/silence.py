@@ -13,7 +13,7 @@ from guards.core.model import Machine
 from guards.core.remediation.ladder import is_unreachable
 from guards.core.run_state import RunState
 
-MAX_QUERY_GAP = timedelta(minutes=5)
+_MAX_QUERY_GAP = timedelta(minutes=5)
 """The longest allowed gap between two Talos queries of the machines.
 
 After a longer gap, the time for which a machine has been unreachable starts again from zero.
@@ -28,7 +28,7 @@ def record_unreachable_machines(
     `answers` holds the latest Talos responses.
     """
     previous_times = run_state.talos_unreachable_since
-    if run_state.talos_queried_at is not None and now - run_state.talos_queried_at > MAX_QUERY_GAP:
+    if run_state.talos_queried_at is not None and now - run_state.talos_queried_at > _MAX_QUERY_GAP:
         previous_times = {}  # the machines may have been reachable in between
 
     unreachable_since = {}

@@ -42,12 +42,12 @@ from guards.parameters import Parameters, Scope
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts
 
-SPEC_QUIET_PERIOD = timedelta(minutes=10)
+_SPEC_QUIET_PERIOD = timedelta(minutes=10)
 """How long the specs must be unchanged before a commit counts as fully applied.
 
 Argo CD may apply the workers first, and change the control plane in a later sync wave.
 """
-MAX_RUNS_WITHOUT_PROGRESS = 2
+_MAX_RUNS_WITHOUT_PROGRESS = 2
 """The backstop gives up after this many of its runs in a row have replaced nothing."""
 
 
@@ -103,7 +103,7 @@ def _allows_another_run(
     if run_state and lease_state.saved_by_run_uid == request.submission.uid and run_state.backup_restore_evidence:
         # That run has seen the Cluster being restored, so the record may lack a stop made after the backup.
         return False
-    return count_runs_without_progress(snapshot, record) < MAX_RUNS_WITHOUT_PROGRESS
+    return count_runs_without_progress(snapshot, record) < _MAX_RUNS_WITHOUT_PROGRESS
 
 
 def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:
@@ -169,9 +169,9 @@ def _can_start_unattended(poll: Poll) -> bool:
 
 
 def have_specs_settled(snapshot: Snapshot) -> bool:
-    """Return whether no pool's spec is known to have changed within `SPEC_QUIET_PERIOD`."""
+    """Return whether no pool's spec is known to have changed within `_SPEC_QUIET_PERIOD`."""
     change_times = [pool.spec_changed_at for pool in snapshot.pools if pool.spec_changed_at]
-    return all(snapshot.server_time - changed_at >= SPEC_QUIET_PERIOD for changed_at in change_times)
+    return all(snapshot.server_time - changed_at >= _SPEC_QUIET_PERIOD for changed_at in change_times)
 
 
 def count_outdated(snapshot: Snapshot, scope: Scope) -> int:

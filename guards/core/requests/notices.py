@@ -56,7 +56,7 @@ from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
 
 _UNREACHABLE_CAUSE = "unreachable"
-MAX_MACHINE_CAUSES = 20
+_MAX_MACHINE_CAUSES = 20
 """How many unavailable machines are causes of their own. Causes are stored in the Lease, whose size is limited."""
 MAX_LEASE_SILENCE = timedelta(minutes=15)
 """How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
@@ -65,7 +65,7 @@ _START_GRACE = timedelta(minutes=40)
 
 The value leaves room for two more passes of the backstop within an hour.
 """
-WEEKLY_REMINDER = timedelta(days=7)
+_WEEKLY_REMINDER = timedelta(days=7)
 
 _REFUSED = "refused"
 _ENDING_TEXTS = {
@@ -109,7 +109,7 @@ def is_notice_due(notice: BackstopNotice, record: RequestRecord, now: datetime) 
 
     if any(is_due(f"{RECOVERED_TOPIC} {cause}", REMINDER_INTERVAL) for cause in notice.ended_causes):
         return True
-    interval = WEEKLY_REMINDER if notice.is_deliberate else REMINDER_INTERVAL
+    interval = _WEEKLY_REMINDER if notice.is_deliberate else REMINDER_INTERVAL
     return any(is_due(topic, interval) for topic in (notice.topic, *_cause_topics(notice.causes)))
 
 
@@ -127,7 +127,7 @@ def with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) 
 def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
     """Return the record without the notifications that were sent a week ago or earlier."""
     sent = record.notified_at_by_topic
-    recent = {topic: sent_at for topic, sent_at in sent.items() if abs(now - sent_at) < WEEKLY_REMINDER}
+    recent = {topic: sent_at for topic, sent_at in sent.items() if abs(now - sent_at) < _WEEKLY_REMINDER}
     return replace(record, notified_at_by_topic=recent)
 
 
@@ -354,7 +354,7 @@ def _find_machine_problems(poll: Poll) -> dict[str, str]:
         return problems
 
     down = [machine for machine in unavailable if is_down(machine, poll) and not machine.maintenance_annotations]
-    for machine in down[:MAX_MACHINE_CAUSES]:
+    for machine in down[:_MAX_MACHINE_CAUSES]:
         is_starting = is_recently_created(machine, poll) and timestamp_age(machine.created_at, poll) < stuck_after
         is_node_ready = machine.node_ready_status is Ready.TRUE
         if not machine.was_node_never_ready and not (is_starting and is_node_ready):

@@ -16,14 +16,14 @@ from guards.core.rollout.tracking.preparations import preparation_poll_interval
 from guards.core.rollout.tracking.running_hooks import rounds_in_hook_stage
 from guards.parameters import Scope
 
-REMEDIATION_POLL_INTERVAL = timedelta(minutes=1)
+_REMEDIATION_POLL_INTERVAL = timedelta(minutes=1)
 """The longest interval between polls while remediation is enabled.
 
 A decision to reboot or delete a machine depends on how its state changed over time, so the run must observe it without
 long gaps.
 """
 
-MIN_HOOK_POLL_INTERVAL = timedelta(seconds=3)
+_MIN_HOOK_POLL_INTERVAL = timedelta(seconds=3)
 
 MIN_POLL_DELAY = timedelta(seconds=1)  # keeps a deadline that has already passed from causing a busy loop
 
@@ -42,7 +42,7 @@ def next_poll_delay(poll: Poll, scope: Scope) -> timedelta:
         max(time_to_next_reminder(poll), MIN_POLL_DELAY),
     ]
     if poll.parameters.max_remediations:
-        candidates.append(REMEDIATION_POLL_INTERVAL)
+        candidates.append(_REMEDIATION_POLL_INTERVAL)
     # A new Machine counts as free of data only while the polls confirm that it has never been Ready.
     if poll.run_state.never_ready_confirmed_at:
         candidates.append(SUCCESSOR_POLL_INTERVAL)
@@ -72,5 +72,5 @@ def _hook_poll_interval(poll: Poll) -> timedelta:
         if round_.stage_started_at:
             # Back off for slow hooks: noticing their end late adds at most a quarter to their duration.
             running_time = timestamp_age(round_.stage_started_at, poll)
-            intervals.append(max(running_time / 4, MIN_HOOK_POLL_INTERVAL))
+            intervals.append(max(running_time / 4, _MIN_HOOK_POLL_INTERVAL))
     return min(intervals)

@@ -56,10 +56,10 @@ from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.text import printable
 
-MAX_STORED_ROUNDS = 100  # the Lease's size is limited, so the oldest are dropped
+_MAX_STORED_ROUNDS = 100  # the Lease's size is limited, so the oldest are dropped
 MAX_REASON_LENGTH = 200  # of the stored reason why a step has ended its rounds
-UNNUMBERED = 0  # the number of a desired round until `with_rounds` starts it
-NEW_ROUND_REASON = "its hooks run in a new round"
+_UNNUMBERED = 0  # the number of a desired round until `with_rounds` starts it
+_NEW_ROUND_REASON = "its hooks run in a new round"
 
 
 def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
@@ -87,7 +87,7 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
     # A finished round is stored until Argo has started a later one.
     last_started_number = rounds_status.last_started_round_number
     rounds_to_store = [round_ for round_ in rounds if round_.number >= last_started_number or not round_.is_finished]
-    poll = poll.with_run_state(rounds=tuple(rounds_to_store[-MAX_STORED_ROUNDS:]), have_rounds_ended=False)
+    poll = poll.with_run_state(rounds=tuple(rounds_to_store[-_MAX_STORED_ROUNDS:]), have_rounds_ended=False)
     return with_preparations(poll)
 
 
@@ -175,7 +175,7 @@ def _advance_round(poll: Poll, current: Round, desired: Round | None) -> Round:
     if desired.stage.rank > current.stage.rank:
         return _enter_stage(poll, linked_round, desired)
     if _must_repeat_hooks(poll, current, desired):
-        return _abandon_round(current, NEW_ROUND_REASON)
+        return _abandon_round(current, _NEW_ROUND_REASON)
     return linked_round
 
 
@@ -243,7 +243,7 @@ def _resolve_from_replacement(poll: Poll, current: Round, replacement_name: str)
     if awaits_control_plane(poll, replacement):
         return _abandon_round(current, f"it waits for {replacement.wait_message}")
     if needs_new_hook_round(poll, replacement, current):
-        return _abandon_round(current, NEW_ROUND_REASON)
+        return _abandon_round(current, _NEW_ROUND_REASON)
     return None
 
 
@@ -329,7 +329,7 @@ def _round_after_departure(poll: Poll, replacement: Replacement, machine_name: s
     else:
         stage = Stage.REPLACE
     return Round(
-        UNNUMBERED,
+        _UNNUMBERED,
         machine_name=machine_name,
         pool_key=replacement.pool_key,
         stage=stage,
@@ -359,7 +359,7 @@ def _rounds_for_removals(poll: Poll, step_scope: Scope) -> Iterator[Round]:
         pool_key = pool_key_of(pool_plan.pool)
         for machine in machines_with_data(removal):
             if removal in pool_plan.allowed_removals:
-                yield Round(UNNUMBERED, machine.name, pool_key, Stage.REPLACE)
+                yield Round(_UNNUMBERED, machine.name, pool_key, Stage.REPLACE)
                 continue
 
             if not is_prepare_stage_free or not _awaits_only_hooks(pool_plan, removal):
@@ -370,7 +370,7 @@ def _rounds_for_removals(poll: Poll, step_scope: Scope) -> Iterator[Round]:
 
             is_prepare_stage_free = False  # reserved for this machine, even if its hooks do not start
             if _should_start_hooks(poll, machine.name):
-                yield Round(UNNUMBERED, machine.name, pool_key, Stage.PREPARE, hook_calls=calls)
+                yield Round(_UNNUMBERED, machine.name, pool_key, Stage.PREPARE, hook_calls=calls)
 
 
 def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:

@@ -15,7 +15,7 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
 
-MIN_FAULT_TOLERANT_MEMBERS = 3  # the smallest etcd cluster that keeps its quorum when a member fails
+_MIN_FAULT_TOLERANT_MEMBERS = 3  # the smallest etcd cluster that keeps its quorum when a member fails
 
 
 def lost_visibility_failure(poll: Poll) -> Finding | None:
@@ -54,4 +54,4 @@ def _was_short_of_members(poll: Poll) -> bool:
     machines = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     members = sum(bool(machine.node_name) and not is_departing(machine) for machine in machines)
     replicas = sum(pool.replicas for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE))
-    return 0 < members < min(replicas, MIN_FAULT_TOLERANT_MEMBERS)
+    return 0 < members < min(replicas, _MIN_FAULT_TOLERANT_MEMBERS)

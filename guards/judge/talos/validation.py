@@ -43,7 +43,7 @@ _BASE_INDEX = -1
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
 _UNKNOWN_VERSION: MinorVersion = (0, 0)  # compares as older than every real version
-TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
+_TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,13 +190,13 @@ def _rejection_finding(
         return RuleFinding(RuleLevel.NOT_CHECKED, patch.config_object, patch.node, text)
 
     if verdict.may_need_newer_talos and _newest_talos_version(successor, rendering, patch) > talosctl_version:
-        fix = f"correct it in git, or use their talosctl ({TALOSCTL_SETTING})"
+        fix = f"correct it in git, or use their talosctl ({_TALOSCTL_SETTING})"
         text = f"{rejection}, but the machines run a newer Talos; {fix}"
         return RuleFinding(RuleLevel.UNKNOWN, patch.config_object, patch.node, text)
 
     text = f"{rejection}; a new machine would not start, so correct it in git"
     if verdict.may_need_newer_talos:
-        text += f", or use a newer talosctl if that knows it ({TALOSCTL_SETTING})"
+        text += f", or use a newer talosctl if that knows it ({_TALOSCTL_SETTING})"
     elif verdict.cause.startswith(GENERIC_CAUSE) or WRONG_TYPE in verdict.cause:
         text += _advice_to_reproduce(successor, rendering, talosctl_version)
     return make_finding(RuleLevel.ERROR, patch.config_object, patch.node, text)
@@ -248,7 +248,7 @@ def _note_older_provider(
         if patch.config_object is config and any(document.text("kind") for document in patch.documents):
             text = (
                 "keys of Talos documents that are newer than the bootstrap provider; "
-                f"use talosctl {format_minor_version(provider_version)} ({TALOSCTL_SETTING})"
+                f"use talosctl {format_minor_version(provider_version)} ({_TALOSCTL_SETTING})"
             )
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
             return

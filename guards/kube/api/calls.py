@@ -25,11 +25,11 @@ T = TypeVar("T")
 Body = Object | list[Object]
 """The body of a write. In a PATCH, a mapping is a merge patch and a list is a JSON patch."""
 
-MIN_SECRET_BYTES = 8  # real credentials are longer, and redacting a shorter string would also hide ordinary text
+_MIN_SECRET_BYTES = 8  # real credentials are longer, and redacting a shorter string would also hide ordinary text
 
 _USER_AGENT = "capi-rollout"
 
-MAX_RETRY_AFTER_SECONDS = 60.0  # a longer Retry-After is capped at this
+_MAX_RETRY_AFTER_SECONDS = 60.0  # a longer Retry-After is capped at this
 _MAX_DOUBLINGS = 30  # only avoids overflow: a retry delay is capped far earlier
 
 
@@ -231,7 +231,7 @@ class RequestSender:
 def _redact_credential(response: Response, headers: dict[str, str]) -> Response:
     """Remove the credential in a request's `headers` from its response. Some proxies echo them in an error page."""
     secret = headers.get("Authorization", "").split(" ")[-1].encode()
-    if len(secret) < MIN_SECRET_BYTES:
+    if len(secret) < _MIN_SECRET_BYTES:
         return response
     return replace(response, body=response.body.replace(secret, b"(credential)"))
 
@@ -247,10 +247,10 @@ def parse_retry_after(headers: Mapping[str, str]) -> float | None:
     if header is None:
         return None
     if header.strip().isdecimal():
-        return min(float(header), MAX_RETRY_AFTER_SECONDS)
+        return min(float(header), _MAX_RETRY_AFTER_SECONDS)
 
     retry_at = parse_http_date(header)
     server_time = parse_http_date(headers.get("Date"))
     if retry_at is None or server_time is None:
         return None
-    return min(max(0.0, (retry_at - server_time).total_seconds()), MAX_RETRY_AFTER_SECONDS)
+    return min(max(0.0, (retry_at - server_time).total_seconds()), _MAX_RETRY_AFTER_SECONDS)

@@ -34,7 +34,7 @@ _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
 _WATCH_GRACE_SECONDS = 10  # a watch may outlast its timeout by this, so that the API server ends it and not the client
 
-REVIEW_API_VERSION = "authorization.k8s.io/v1"
+_REVIEW_API_VERSION = "authorization.k8s.io/v1"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +59,14 @@ class AccessReviewer:
 
         kind = "SubjectAccessReview" if self.service_account else "SelfSubjectAccessReview"
         body = {
-            "apiVersion": REVIEW_API_VERSION,
+            "apiVersion": _REVIEW_API_VERSION,
             "kind": kind,
             "spec": self._subject() | {"resourceAttributes": attributes},
         }
         # A review is a POST, but it stores nothing, so it can be retried like a read.
-        response = self.sender.read(f"/apis/{REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
+        response = self.sender.read(f"/apis/{_REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
 
-        status = answers.parse_document(response, action, REVIEW_API_VERSION, kind).get("status") or {}
+        status = answers.parse_document(response, action, _REVIEW_API_VERSION, kind).get("status") or {}
         is_allowed = status.get("allowed")
         if not isinstance(is_allowed, bool):
             raise Unreachable(f"{action}: the review has no verdict")

@@ -14,17 +14,17 @@ from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.endpoint import Connection, Endpoint, validate_authorization
 from guards.kube.errors import NotConfigured
 
-SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+_SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 IN_CLUSTER = "in-cluster"  # the context of a connection that uses the pod's ServiceAccount
-MAX_TOKEN_AGE_SECONDS = 60.0  # then the token is read again: kubelet replaces it well before it expires
+_MAX_TOKEN_AGE_SECONDS = 60.0  # then the token is read again: kubelet replaces it well before it expires
 
 
 def connect(
     kubeconfig: str | None = None,
     context: str | None = None,
     environ: Mapping[str, str] = os.environ,
-    service_account: Path = SERVICE_ACCOUNT_FOLDER,
+    service_account: Path = _SERVICE_ACCOUNT_FOLDER,
     monotonic: Callable[[], float] = monotonic_seconds,
 ) -> Connection:
     """Return the connection for the pod's ServiceAccount or a kubeconfig. Raise NotConfigured if there is none.
@@ -82,7 +82,7 @@ class TokenFile:
         self._read_at = float("-inf")
 
     def __call__(self) -> str:
-        if self._monotonic() - self._read_at >= MAX_TOKEN_AGE_SECONDS:
+        if self._monotonic() - self._read_at >= _MAX_TOKEN_AGE_SECONDS:
             token = _read_required(self._path, "a token")
             self._header = validate_authorization(f"Bearer {token}", str(self._path))
             self._read_at = self._monotonic()

@@ -16,7 +16,7 @@ from guards.kube.errors import NotConfigured
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
 
-EXPIRY_MARGIN_SECONDS = 5.0  # a plugin's token is renewed this early, because a write that gets a 401 is not retried
+_EXPIRY_MARGIN_SECONDS = 5.0  # a plugin's token is renewed this early, because a write that gets a 401 is not retried
 
 
 def load_endpoint(path_list: str, context: str) -> Endpoint:
@@ -66,7 +66,7 @@ class _ContextLoader:
             if not configuration.api_key or not expiry:
                 return
             seconds_left = expiry.timestamp() - time.time()
-            if seconds_left <= EXPIRY_MARGIN_SECONDS:
+            if seconds_left <= _EXPIRY_MARGIN_SECONDS:
                 configuration.api_key = self.authenticate().api_key
 
 

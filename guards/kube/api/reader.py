@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 MAX_PAGES = 400  # then a list fails, so that a server which keeps sending continue tokens cannot hang a run
 MAX_LIST_ATTEMPTS = 3  # how often a list is started if its continue token keeps expiring
-DEFAULT_PAGE_SIZE = 500
+_DEFAULT_PAGE_SIZE = 500
 
 
 class ObjectReader:
@@ -184,8 +184,8 @@ class Pager:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._objects_per_page = limits.objects_per_page or DEFAULT_PAGE_SIZE
-        self._max_objects_per_page = max(self._objects_per_page, DEFAULT_PAGE_SIZE)
+        self._objects_per_page = limits.objects_per_page or _DEFAULT_PAGE_SIZE
+        self._max_objects_per_page = max(self._objects_per_page, _DEFAULT_PAGE_SIZE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `max_page_bytes` or `limit` is 1. Raises ResponseTooLarge."""

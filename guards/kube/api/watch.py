@@ -18,9 +18,11 @@ from guards.kube.api.strict import parse_strict_json
 from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
-MAX_BACKOFF_SECONDS = 30.0
+_MAX_BACKOFF_SECONDS = 30.0
 TIMEOUT_RANGE_SECONDS = (300, 600)  # a watch's timeout is random, so that the watches do not all restart at once
-MIN_WATCH_SECONDS = 5.0  # a shorter watch counts as failed, which avoids a tight loop if the server disconnects at once
+_MIN_WATCH_SECONDS = (
+    5.0  # a shorter watch counts as failed, which avoids a tight loop if the server disconnects at once
+)
 MAX_LINE_BYTES = 4096  # the rest is dropped: only BOOKMARK events are parsed, and they are shorter
 COALESCE_SECONDS = 0.2  # after a first watch event, further ones within this time are batched with it
 
@@ -69,14 +71,14 @@ class Watcher:
             started = self._monotonic()
             try:
                 self._watch_once()
-                failed = self._monotonic() - started < MIN_WATCH_SECONDS
+                failed = self._monotonic() - started < _MIN_WATCH_SECONDS
             except Exception:
                 # Catch bugs too: a dead thread would silently disable all early wake-ups.
                 failed = True
                 self._may_have_missed_events = True
 
             if failed:
-                self._stop.wait(backoff_seconds(failures, first=1.0, cap=MAX_BACKOFF_SECONDS))
+                self._stop.wait(backoff_seconds(failures, first=1.0, cap=_MAX_BACKOFF_SECONDS))
                 failures += 1
             else:
                 failures = 0

@@ -13,7 +13,7 @@ from guards.kube.fields import get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.naming import settings_configmap_name
 
-SITE_VALUES = "siteValues"
+_SITE_VALUES = "siteValues"
 CONFIG_MAP = Kind("ConfigMap", "", "configmaps", ("v1",))
 
 ConfigMapReader = Callable[[str], Object | None]
@@ -31,11 +31,13 @@ def read_installed_parameters(
     values = {get_str(argument, "name"): get_str(argument, "value") for argument in arguments}
 
     if site_input := find_site_values_input(template):
-        values[SITE_VALUES] = get_str(site_input, "value")
+        values[_SITE_VALUES] = get_str(site_input, "value")
         uses_config_map = bool(get_str(site_input, "valueFrom", "configMapKeyRef", "name"))
         if uses_config_map:
             settings = config_maps(settings_configmap_name(namespace, cluster)) or {}
-            values[SITE_VALUES] = get_str(settings, "data", SITE_VALUES) or get_str(site_input, "valueFrom", "default")
+            values[_SITE_VALUES] = get_str(settings, "data", _SITE_VALUES) or get_str(
+                site_input, "valueFrom", "default"
+            )
 
     non_empty = {name: value for name, value in values.items() if value}
     return with_site_defaults(non_empty | {"clusterName": cluster, "clusterNamespace": namespace})
@@ -45,7 +47,7 @@ def find_site_values_input(template: Object) -> Object:
     """Return the input parameter with which the steps get the config file's values. Empty if they get none."""
     for step in get_list(template, "spec", "templates"):
         for parameter in get_list(step, "inputs", "parameters"):
-            if get_str(parameter, "name") == SITE_VALUES:
+            if get_str(parameter, "name") == _SITE_VALUES:
                 return parameter
     return {}
 

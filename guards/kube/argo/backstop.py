@@ -62,7 +62,7 @@ _INHERITED_PARAMETERS = frozenset(
 )
 """The parameters that carry over to a run which continues this one."""
 
-UNFINISHED_RUN_SELECTOR = f"{KEY_PREFIX}cluster,workflows.argoproj.io/completed!=true"
+_UNFINISHED_RUN_SELECTOR = f"{KEY_PREFIX}cluster,workflows.argoproj.io/completed!=true"
 
 
 def classify_ending(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
@@ -218,7 +218,7 @@ def _has_other_steps(workflow: Object) -> bool:
 def list_unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
     """List the runs that have not ended, with one request. Return them by the NAMESPACE/NAME of their Cluster."""
     runs: dict[str, list[UnfinishedRun]] = {}
-    parsed_workflows = cluster.list(WORKFLOW, namespace, UNFINISHED_RUN_SELECTOR, _parse_run)
+    parsed_workflows = cluster.list(WORKFLOW, namespace, _UNFINISHED_RUN_SELECTOR, _parse_run)
     for cluster_key, run in filter(None, parsed_workflows):
         runs.setdefault(cluster_key, []).append(run)
     return runs

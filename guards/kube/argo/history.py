@@ -21,10 +21,10 @@ from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.legacy_log import events_from_log
 from guards.kube.ports import Object
 
-NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
+_NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
 
 _TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")  # `MM-DD HH:MM:SS TEXT`, in UTC
-TIMELINE_OUTPUT = "timeline"
+_TIMELINE_OUTPUT = "timeline"
 NO_TIMELINE_NOTE = (
     "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
 )
@@ -51,7 +51,7 @@ def read_history(workflow: Object) -> History:
             started_at = get_time(pod, "startedAt") or creation_time(workflow)
             # Mark the gap in the history. How many events were lost is unknown.
             events.append(EventsDropped(started_at, of=MachineChanged.type, count=0))
-            missing.append(f"{step}: {NO_EVENTS_NOTE}")
+            missing.append(f"{step}: {_NO_EVENTS_NOTE}")
         for event in pod_events:
             events.append(event)
             if isinstance(event, EventsDropped):
@@ -140,7 +140,7 @@ def _format_heading(title: str, node: Object) -> str:
 
 def _stored_lines(node: Object) -> list[str]:
     """Return the log lines that one pod stored in its Argo node, or a note that explains why they are missing."""
-    return get_output(node, TIMELINE_OUTPUT).splitlines() or [NO_TIMELINE_NOTE]
+    return get_output(node, _TIMELINE_OUTPUT).splitlines() or [NO_TIMELINE_NOTE]
 
 
 def read_log_lines(workflow: Object) -> Iterator[LogLine]:

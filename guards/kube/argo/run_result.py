@@ -48,7 +48,7 @@ from guards.shared.messages import sentences
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import Remedy, inspection_remedy, suggest_rerun
 
-STATUS_SETTLE_TIMEOUT = timedelta(seconds=30)
+_STATUS_SETTLE_TIMEOUT = timedelta(seconds=30)
 """How long the exit handler waits for Argo to record the last steps. After that, the run's outcome is unknown."""
 _POLL_INTERVAL_SECONDS = 2
 _RESUBMIT_REMEDY = suggest_rerun(command="", text="submit another run")
@@ -75,7 +75,7 @@ def wait_for_run_result(cluster: ManagementCluster, clock: Clock, parameters: Pa
     if not all((parameters.workflow_name, parameters.workflow_namespace, parameters.workflow_uid)):
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
 
-    deadline = clock.now() + STATUS_SETTLE_TIMEOUT
+    deadline = clock.now() + _STATUS_SETTLE_TIMEOUT
     workflow: Object = {}
     while True:
         try:

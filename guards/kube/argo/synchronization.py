@@ -20,7 +20,7 @@ from guards.shared.argo.step_names import SEMAPHORE_KEY
 from guards.shared.durations import format_duration
 from guards.shared.naming import LOCK_NAMESPACE
 
-MIN_REPORTED_WAIT = timedelta(seconds=3)  # Argo may need a moment between two steps even if the semaphore is free
+_MIN_REPORTED_WAIT = timedelta(seconds=3)  # Argo may need a moment between two steps even if the semaphore is free
 
 
 def holds_mutex(workflow: Object, namespace: str, cluster: str) -> bool:
@@ -91,7 +91,7 @@ def find_queue_periods(workflow: Object) -> Iterator[QueuePeriod]:
         if ended_at is None:
             if get_str(node, "synchronizationStatus", "waiting"):
                 yield QueuePeriod(started_at, None)
-        elif ended_at - started_at >= MIN_REPORTED_WAIT:
+        elif ended_at - started_at >= _MIN_REPORTED_WAIT:
             yield QueuePeriod(started_at, ended_at)
 
 

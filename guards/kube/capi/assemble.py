@@ -31,7 +31,7 @@ from guards.parameters import Role, Scope
 from guards.shared.values import Reference
 
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))  # ParsedMachine and Machine both inherit them
-UNKNOWN_HEALTH = MachineHealth()  # of a Machine that has no conditions
+_UNKNOWN_HEALTH = MachineHealth()  # of a Machine that has no conditions
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +114,7 @@ def _build_machine(
     reported_health = parsed.health
     if reported_health is None and is_legacy_capi:
         reported_health = parsed.legacy_health
-    health = reported_health or UNKNOWN_HEALTH
+    health = reported_health or _UNKNOWN_HEALTH
 
     copied_fields = {name: getattr(parsed, name) for name in _COPIED_FIELDS}
     # A stale status does not show whether the kubelet is reporting now.

@@ -20,7 +20,7 @@ from guards.parameters import Parameters
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable, truncate_bytes
 
-MAX_NOTE_BYTES = 1_024  # the API server's limit for an Event's note
+_MAX_NOTE_BYTES = 1_024  # the API server's limit for an Event's note
 REPORTER = "capi-rollout"
 _MAX_INSTANCE_CHARS = 128  # its limit for `reportingInstance`
 _SHORT_UID_CHARS = 8
@@ -68,8 +68,8 @@ def emit_wait_event(cluster: ManagementCluster, clock: Clock, poll: Poll, messag
         return
 
     note = message.text
-    if len(note.encode()) > MAX_NOTE_BYTES:
-        note = sentences.format_with_remedies(message.cause, message.remedies, MAX_NOTE_BYTES)
+    if len(note.encode()) > _MAX_NOTE_BYTES:
+        note = sentences.format_with_remedies(message.cause, message.remedies, _MAX_NOTE_BYTES)
 
     subject = _Subject(CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
     content = _Content(key=f"wait-{message.id}", action="Watch", reason="RolloutWaits", note=note)
@@ -81,7 +81,7 @@ def emit_end_event(cluster: ManagementCluster, clock: Clock, parameters: Paramet
     succeeded = result.exit is Exit.DONE
     reason = "RolloutDone" if succeeded else "RolloutEnded"
     prefix = "" if succeeded else f"exit {int(result.exit)}: "
-    note = prefix + result.text_within(MAX_NOTE_BYTES - len(prefix))
+    note = prefix + result.text_within(_MAX_NOTE_BYTES - len(prefix))
 
     try:
         cluster_object = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
@@ -120,7 +120,7 @@ def _create_event(
             "reason": content.reason,
             "type": "Warning" if content.warning else "Normal",
             "regarding": regarding,
-            "note": truncate_bytes(printable(content.note, MAX_NOTE_BYTES), MAX_NOTE_BYTES),
+            "note": truncate_bytes(printable(content.note, _MAX_NOTE_BYTES), _MAX_NOTE_BYTES),
         }
         cluster.create(EVENT, namespace, event)
     except KubeError:

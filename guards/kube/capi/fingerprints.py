@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 _HASH_CHARS = 32  # 128 bits
-SHORT_HASH_CHARS = 8  # shown in a message
+_SHORT_HASH_CHARS = 8  # shown in a message
 _KUBEADM_FIELDS_WITHOUT_ROLLOUT = (
     ("clusterConfiguration", "controlPlaneEndpoint"),
     ("clusterConfiguration", "dns"),
@@ -140,7 +140,7 @@ def talos_config_differences(actual: Fingerprints, desired: Fingerprints) -> lis
 
 
 def _short_hash(fingerprints: Fingerprints, name: str) -> str:
-    return fingerprints.hash_by_field.get(name, "absent")[:SHORT_HASH_CHARS]
+    return fingerprints.hash_by_field.get(name, "absent")[:_SHORT_HASH_CHARS]
 
 
 def find_empty_field_mismatches(actual: Fingerprints, desired: Fingerprints) -> set[str]:

@@ -14,7 +14,7 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_go_seconds
 from guards.shared.labels import Selector
 
-DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)  # Cluster API's, if the field is absent
+_DEFAULT_STARTUP_TIMEOUT = timedelta(minutes=10)  # Cluster API's, if the field is absent
 _MAX_QUOTED_CHARS = 40
 _READINESS_CONDITIONS = ("Ready", "NodeReady", "NodeHealthy")  # these cease to be True while a machine reboots
 
@@ -70,13 +70,13 @@ def _startup_timeout(health_check: Object, version: str) -> timedelta | None:
     if version == "v1beta2":
         timeout = get_duration(health_check, "spec", "checks", "nodeStartupTimeoutSeconds")
         if timeout is None:
-            return DEFAULT_STARTUP_TIMEOUT
+            return _DEFAULT_STARTUP_TIMEOUT
         return timeout or None
 
     path = ("spec", "nodeStartupTimeout")
     duration = get_str(health_check, *path)
     if not duration:
-        return DEFAULT_STARTUP_TIMEOUT
+        return _DEFAULT_STARTUP_TIMEOUT
     return parse_go_duration(health_check, duration, path) or None
 
 

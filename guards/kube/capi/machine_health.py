@@ -37,7 +37,7 @@ from guards.kube.ports import Object
 from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, REMEDIATE_MACHINE, SKIP_REMEDIATION
 from guards.shared.values import Ready
 
-UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
+_UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 """The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
 _HEALTH_CONDITIONS = ("NodeHealthy", "HealthCheckSucceeded")
 
@@ -45,7 +45,7 @@ _UNINFORMATIVE_REASONS = {"NotReady", "NoReasonReported", "WaitingForDataSecret"
 _FLAG_IS_FALSE = re.compile(r"\w+ status\.[\w.]+ is false")
 """The pattern of the placeholder message that Cluster API writes while a provider reports no condition."""
 
-SAME_MOMENT_TOLERANCE = timedelta(seconds=10)  # too short for a Node to become Ready, receive data and fail again
+_SAME_MOMENT_TOLERANCE = timedelta(seconds=10)  # too short for a Node to become Ready, receive data and fail again
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +81,7 @@ def _build_health(machine: Object, ready: Condition, node_healthy: Condition, av
     """Combine a Machine's Ready and NodeHealthy conditions, and decide whether they are stale."""
     unseen_reasons = set()
     if ready.status is Ready.UNKNOWN:
-        unseen_reasons = {ready.reason, node_healthy.reason} & UNSEEN_REASONS
+        unseen_reasons = {ready.reason, node_healthy.reason} & _UNSEEN_REASONS
     if not get_str(machine, "status", "nodeRef", "name"):
         unseen_reasons.discard("InspectionFailed")  # there is no Node to inspect yet
 
@@ -105,7 +105,7 @@ def _gates_are_unseen(machine: Object, path: tuple[str, ...]) -> bool:
         return False
 
     for gate in gates:
-        is_unseen = gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS
+        is_unseen = gate.status is Ready.UNKNOWN and gate.reason in _UNSEEN_REASONS
         if gate.status is not Ready.TRUE and not is_unseen:
             return False
     return get_label(machine, CONTROL_PLANE_LABEL) is not None
@@ -231,7 +231,7 @@ def was_never_available(machine: Object, path: tuple[str, ...]) -> bool:
     if available.status is not Ready.FALSE or available.last_transition_at is None:
         return False
     # After a restore from a backup, a condition can be much older than its Machine, which must not count.
-    return abs(available.last_transition_at - creation_time(machine)) <= SAME_MOMENT_TOLERANCE
+    return abs(available.last_transition_at - creation_time(machine)) <= _SAME_MOMENT_TOLERANCE
 
 
 def was_never_ready(machine: Object, node_ready: Condition) -> bool:
@@ -242,7 +242,7 @@ def was_never_ready(machine: Object, node_ready: Condition) -> bool:
     if node_ready.status is Ready.TRUE or node_ready.last_transition_at is None:
         return False
     start_times = (creation_time(machine), found_at)
-    return any(abs(node_ready.last_transition_at - start) <= SAME_MOMENT_TOLERANCE for start in start_times if start)
+    return any(abs(node_ready.last_transition_at - start) <= _SAME_MOMENT_TOLERANCE for start in start_times if start)
 
 
 def find_remediation_blockers(machine: Object, version: str) -> Iterator[str]:

@@ -61,13 +61,13 @@ from guards.parameters import Role, Scope, required_condition_types
 from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, ETCD_LEAVING, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Reference
 
-FIRST_RECONCILE_GRACE = timedelta(minutes=1)
+_FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 """How long Cluster API may take to set a new Machine's initial conditions.
 
 A transition within this time is assumed to be the initial value. A later one may be a real change, such as the end of a
 pause.
 """
-MAX_DELETION_CHARS = 600  # kept from a deletion's message; that of a drain lists pods and budgets
+_MAX_DELETION_CHARS = 600  # kept from a deletion's message; that of a drain lists pods and budgets
 _TALOS_OS_IMAGE = re.compile(r"Talos \((v\d{1,4}\.\d{1,4}\.[-\w.]{1,60})\)")
 
 _DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
@@ -221,7 +221,7 @@ def _describe_deletion(deleting: Condition) -> str:
     """Return the deletion's state, such as `DrainingNode: …`. Empty until the controller has started the deletion."""
     if deleting.status is not Ready.TRUE:
         return ""
-    return describe_condition("Deleting", deleting, MAX_DELETION_CHARS)
+    return describe_condition("Deleting", deleting, _MAX_DELETION_CHARS)
 
 
 def _unmet_conditions(
@@ -243,7 +243,7 @@ def _was_paused(machine: Object, paused: Condition) -> bool:
         return True
     if paused.last_transition_at is None:
         return False
-    return paused.last_transition_at > creation_time(machine) + FIRST_RECONCILE_GRACE
+    return paused.last_transition_at > creation_time(machine) + _FIRST_RECONCILE_GRACE
 
 
 def has_host(machine: Object, version: str) -> bool:

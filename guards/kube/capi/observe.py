@@ -39,7 +39,7 @@ from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.naming import CLUSTER_LABEL
 
 FULL_RELIST_INTERVAL = timedelta(minutes=5)
-ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
+_ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
 """The kinds that are read again at every poll, even without a watch event.
 
 Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
@@ -128,7 +128,7 @@ class Observer:
             self._infrastructure_reader.clear_forbidden_errors()
             self._fully_relisted_at = now
         self._cache.invalidate(changed)
-        self._cache.invalidate(ALWAYS_READ_KINDS)
+        self._cache.invalidate(_ALWAYS_READ_KINDS)
 
     def _read_objects(self) -> ParsedObjects:
         """Read the Cluster API objects of the pools that this run rolls out: the control plane, the workers or both.

@@ -40,11 +40,11 @@ from guards.kube.ports import Object
 from guards.shared.naming import PAUSED_ANNOTATION, SKIP_CHECKS
 from guards.shared.values import Reference
 
-NO_REFERENCE = Reference(group="", kind="", name="")
-NO_TEMPLATE = MachineTemplate(
-    version="", bootstrap_ref=NO_REFERENCE, data_secret_name=None, infrastructure_ref=NO_REFERENCE, failure_domain=""
+_NO_REFERENCE = Reference(group="", kind="", name="")
+_NO_TEMPLATE = MachineTemplate(
+    version="", bootstrap_ref=_NO_REFERENCE, data_secret_name=None, infrastructure_ref=_NO_REFERENCE, failure_domain=""
 )
-NO_STATE = ControlPlaneState(version="", infrastructure=NO_REFERENCE)
+_NO_STATE = ControlPlaneState(version="", infrastructure=_NO_REFERENCE)
 _NO_STRATEGY = Strategy(type="", max_surge=None, max_unavailable=None)
 
 
@@ -65,7 +65,7 @@ class ParsedPool:
     created_at: datetime
     status_replicas: int
     spec_changed_at: datetime | None = None
-    template: MachineTemplate = NO_TEMPLATE  # only for a MachineDeployment or a MachineSet
+    template: MachineTemplate = _NO_TEMPLATE  # only for a MachineDeployment or a MachineSet
     source_machine_set_names: tuple[str, ...] = ()
     """The MachineSets whose Machines move to this one for an in-place update. Stale unless this one is up to date."""
     ready_replicas: int | None = None  # only for a MachineSet: the field of its status that the admission policy reads
@@ -76,7 +76,7 @@ class ParsedPool:
     skipped_preflight_checks: tuple[str, ...] = ()  # only for a MachineDeployment: what Cluster API skips
     blocked_reason: str = ""  # why the controller says that it cannot create or remove the next Machine
     topology_name: str = ""  # only for a MachineDeployment: its entry in the Cluster's topology
-    control_plane_state: ControlPlaneState = NO_STATE  # only for a control plane, as parsed by its adapter
+    control_plane_state: ControlPlaneState = _NO_STATE  # only for a control plane, as parsed by its adapter
     api_version: str = ""  # only for a control plane; with `kind`, it determines the adapter
 
 

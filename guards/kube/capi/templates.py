@@ -14,7 +14,7 @@ from guards.kube.ports import Object
 from guards.shared.values import Reference
 
 CLONED_FROM_NAME = "cluster.x-k8s.io/cloned-from-name"
-CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
+_CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 
 MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
@@ -125,7 +125,7 @@ def describe_mismatch(actual: Reference, desired: Reference) -> str:
 def read_source_template(infrastructure_machine: Object) -> Reference | None:
     """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
     name = get_annotation(infrastructure_machine, CLONED_FROM_NAME)
-    kind_and_group = get_annotation(infrastructure_machine, CLONED_FROM_KIND)
+    kind_and_group = get_annotation(infrastructure_machine, _CLONED_FROM_KIND)
     if name is None or kind_and_group is None:
         return None
     kind, _, group = kind_and_group.partition(".")

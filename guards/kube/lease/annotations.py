@@ -44,8 +44,8 @@ REQUEST_KEY = f"{PREFIX}request"
 
 _PLAUSIBLE_YEARS = range(2000, 3000)  # a stored timestamp outside these years counts as corrupt
 MAX_STATE_BYTES = 64 * 1024  # of all state annotations together; the API server rejects more than 256 KiB
-MAX_ACTIONS_WITH_EVIDENCE = 10  # older remediation actions are stored without their evidence
-MAX_NOTIFICATION_IDS = 100  # kept when the run state must shrink; a notification whose ID is dropped may be sent again
+_MAX_ACTIONS_WITH_EVIDENCE = 10  # older remediation actions are stored without their evidence
+_MAX_NOTIFICATION_IDS = 100  # kept when the run state must shrink; a notification whose ID is dropped may be sent again
 
 
 def parse_lease_state(lease: Object) -> LeaseState:
@@ -226,7 +226,7 @@ def _drop_machine_details(run_state: RunState) -> RunState:
     machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
     freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.freed_hosts.items()}
-    latest_notifications = list(run_state.notification_delivery.items())[-MAX_NOTIFICATION_IDS:]
+    latest_notifications = list(run_state.notification_delivery.items())[-_MAX_NOTIFICATION_IDS:]
     return replace(
         run_state,
         has_lost_state=True,  # tells the next pod that details are missing
@@ -257,8 +257,8 @@ def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
     unfinished = tuple(record for record in lease_state.remediations if record.is_unconfirmed)
 
     # To save space, only the latest records keep their evidence.
-    without_evidence = tuple(replace(record, evidence="") for record in finished[:-MAX_ACTIONS_WITH_EVIDENCE])
-    finished = without_evidence + finished[-MAX_ACTIONS_WITH_EVIDENCE:]
+    without_evidence = tuple(replace(record, evidence="") for record in finished[:-_MAX_ACTIONS_WITH_EVIDENCE])
+    finished = without_evidence + finished[-_MAX_ACTIONS_WITH_EVIDENCE:]
 
     return {
         _BUDGET_KEY: _dump_unless_empty(tuple[RemediationRecord, ...], finished),

@@ -19,8 +19,8 @@ from guards.shared.messages.text import printable, split_clauses, truncate_bytes
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 
 UNLIMITED = sys.maxsize
-MAX_PHONE_LINE_LENGTH = 220
-MAX_PHONE_LENGTH = 450
+_MAX_PHONE_LINE_LENGTH = 220
+_MAX_PHONE_LENGTH = 450
 """The maximum number of characters with which a notification says what has happened."""
 _STEP_SEPARATOR = " · "
 _MORE_DETAILS_NOTE = "`explain` has more details"
@@ -90,7 +90,7 @@ def format_success(summaries: Iterable[str]) -> str:
 
 
 def format_for_phone(texts: Iterable[str]) -> str:
-    """Return the first clause as a sentence, and each other on its own line, as far as `MAX_PHONE_LENGTH` allows.
+    """Return the first clause as a sentence, and each other on its own line, as far as `_MAX_PHONE_LENGTH` allows.
 
     The first clause of each text gets its room before any further clause, so that one long text hides no other.
     The further lines get no full stop, because an error's text can end with a command.
@@ -101,11 +101,11 @@ def format_for_phone(texts: Iterable[str]) -> str:
         clauses = []
         for part in text.split(_STEP_SEPARATOR):
             clauses += split_clauses(part)
-        shortened = [printable(as_sentence(_unnest(clause))[:-1], MAX_PHONE_LINE_LENGTH) for clause in clauses]
+        shortened = [printable(as_sentence(_unnest(clause))[:-1], _MAX_PHONE_LINE_LENGTH) for clause in clauses]
         lines += shortened
         openings += shortened[:1]
 
-    room = MAX_PHONE_LENGTH - len(_MORE_DETAILS_NOTE)
+    room = _MAX_PHONE_LENGTH - len(_MORE_DETAILS_NOTE)
     shown = set()
     for line in dict.fromkeys([*openings, *lines]):
         room -= len(line) + len("\n")

@@ -1,7 +1,7 @@
 """A simulation of the sidero-community control-plane provider (v0.9).
 
 Each reconcile first handles the pre-terminate hook: it removes a deleting Machine's etcd member and releases the hook.
-If etcd cannot be asked or refuses, the provider retries until `ETCD_CLEANUP_TIMEOUT`, and then lets the Machine go
+If etcd cannot be asked or refuses, the provider retries until `_ETCD_CLEANUP_TIMEOUT`, and then lets the Machine go
 anyway. If the removal would cost the quorum, it waits without limit.
 
 It then creates or deletes at most one Machine, once its preflight checks pass. Like the siderolabs provider, it never
@@ -34,8 +34,8 @@ from guards.simulator.stored import emit_warning
 from guards.simulator.wire.objects import format_timestamp
 
 CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)  # the default of --etcd-cleanup-timeout
-HOOK_RETRY_SECONDS = 15.0
+_ETCD_CLEANUP_TIMEOUT = timedelta(minutes=2)  # the default of --etcd-cleanup-timeout
+_HOOK_RETRY_SECONDS = 15.0
 
 
 def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
@@ -162,7 +162,7 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
         emit_warning(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
         _release_hook(world, leaving)
     else:
-        world.requeue(leaving.pool, HOOK_RETRY_SECONDS)
+        world.requeue(leaving.pool, _HOOK_RETRY_SECONDS)
 
 
 def _remove_member(world: ClusterState, leaving: MachineRecord, other_machines: list[MachineRecord]) -> _Removal:
@@ -204,7 +204,7 @@ def _runs_etcd(world: ClusterState, machine: MachineRecord) -> bool:
 
 def _is_overdue(world: ClusterState, leaving: MachineRecord) -> bool:
     started_at = datetime.fromisoformat(leaving.annotations[CLEANUP_STARTED_ANNOTATION])
-    return world.wall_clock() - started_at > ETCD_CLEANUP_TIMEOUT
+    return world.wall_clock() - started_at > _ETCD_CLEANUP_TIMEOUT
 
 
 def _release_hook(world: ClusterState, leaving: MachineRecord) -> None:

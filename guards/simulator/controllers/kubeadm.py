@@ -48,15 +48,15 @@ from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 # Seconds until the next reconcile: during a deletion, after failed preflight checks, and while a pod is unhealthy.
-DELETION_RETRY_SECONDS = 30.0
+_DELETION_RETRY_SECONDS = 30.0
 PREFLIGHT_RETRY_SECONDS = 15.0
-UNHEALTHY_RETRY_SECONDS = 20.0
+_UNHEALTHY_RETRY_SECONDS = 20.0
 # The fewest seconds between two reconciles: normally, and after failed preflight checks.
-RATE_LIMIT_SECONDS = 1.0
-PREFLIGHT_RATE_LIMIT_SECONDS = 5.0
+_RATE_LIMIT_SECONDS = 1.0
+_PREFLIGHT_RATE_LIMIT_SECONDS = 5.0
 
-ETCD_HEALTHY = "EtcdClusterHealthy"
-COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
+_ETCD_HEALTHY = "EtcdClusterHealthy"
+_COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
 
 DELETING = ConditionValue("False", "Deleting", "Machine is deleting")
 
@@ -90,9 +90,9 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
 
 def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: ReconcileResult) -> None:
     """Apply the rate limit, and back off or requeue as the result requires (reconcilerWrapper.Reconcile)."""
-    rate_limit = RATE_LIMIT_SECONDS
+    rate_limit = _RATE_LIMIT_SECONDS
     if result.preflight_messages:
-        rate_limit = PREFLIGHT_RATE_LIMIT_SECONDS
+        rate_limit = _PREFLIGHT_RATE_LIMIT_SECONDS
     # The engine counts in milliseconds.
     pool.rate_limited_until_second = round(world.engine.elapsed_seconds + rate_limit, 3)
     if result.failed:
@@ -102,8 +102,8 @@ def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: Reco
     pool.failed_reconcile_count = 0
     if result.requeue_after_seconds:
         world.requeue(pool, result.requeue_after_seconds)
-    elif pool.conditions[COMPONENTS_HEALTHY].status == "False":
-        world.requeue(pool, UNHEALTHY_RETRY_SECONDS)
+    elif pool.conditions[_COMPONENTS_HEALTHY].status == "False":
+        world.requeue(pool, _UNHEALTHY_RETRY_SECONDS)
 
 
 def _watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
@@ -173,7 +173,7 @@ def _handle_pre_terminate_hook(world: ClusterState, machines: list[MachineRecord
 
     Unlike the community Talos provider, it never gives up.
     """
-    retry_later = ReconcileResult(requeue_after_seconds=DELETION_RETRY_SECONDS)
+    retry_later = ReconcileResult(requeue_after_seconds=_DELETION_RETRY_SECONDS)
     victim = find_waiting_for_hook(machines, KUBEADM_HOOK)
     # Other hooks run first, because they may need the kubelet, which depends on the local etcd member.
     if victim is None or pre_terminate_hooks(victim) != [KUBEADM_HOOK]:
@@ -288,11 +288,11 @@ def _inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[Mach
     if world.workload_reachable:
         member_errors = _members_without_machine(world, machines)
         summaries = {
-            ETCD_HEALTHY: _summarize(machines, (ETCD_MEMBER_HEALTHY,), errors=member_errors),
-            COMPONENTS_HEALTHY: _summarize(machines, STATIC_POD_CONDITIONS, errors=[]),
+            _ETCD_HEALTHY: _summarize(machines, (ETCD_MEMBER_HEALTHY,), errors=member_errors),
+            _COMPONENTS_HEALTHY: _summarize(machines, STATIC_POD_CONDITIONS, errors=[]),
         }
     else:
-        summaries = _conditions_while_unreachable(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
+        summaries = _conditions_while_unreachable(world, (_ETCD_HEALTHY, _COMPONENTS_HEALTHY))
     _set_conditions(world, pool, summaries)
 
 

@@ -21,13 +21,13 @@ from guards.simulator.records import MachineRecord, Node, ObjectRecord, PoolReco
 from guards.simulator.state import ClusterState
 from guards.simulator.timing import NEVER
 
-NODE_GRACE_SECONDS = 50.0
+_NODE_GRACE_SECONDS = 50.0
 """Seconds without a heartbeat until Kubernetes marks a Node Unknown (--node-monitor-grace-period)."""
 
 RETRY_SECONDS = 10.0  # until a controller or a starting etcd member retries a failed operation
 
-APPLY_SECONDS = 15.0  # for an in-place update to render the Talos configuration and have the machine accept it
-REBOOT_DELAY_SECONDS = 5.0
+_APPLY_SECONDS = 15.0  # for an in-place update to render the Talos configuration and have the machine accept it
+_REBOOT_DELAY_SECONDS = 5.0
 
 
 # Creation and boot
@@ -175,7 +175,7 @@ def stop_heartbeat(world: ClusterState, machine: MachineRecord) -> None:
     world.schedule_reconcile(machine.pool)
     if machine.node is not None:
         machine.node.is_offline = True
-        world.engine.after(NODE_GRACE_SECONDS, lambda: _mark_node_unknown(world, machine))
+        world.engine.after(_NODE_GRACE_SECONDS, lambda: _mark_node_unknown(world, machine))
 
 
 def _mark_node_unknown(world: ClusterState, machine: MachineRecord) -> None:
@@ -232,7 +232,7 @@ def start_update(world: ClusterState, machine: MachineRecord, template: Template
 def _report_update(world: ClusterState, machine: MachineRecord) -> None:
     machine.updating_reason = "InPlaceUpdating"
     update_machine_status(world, machine)
-    world.engine.after(APPLY_SECONDS, lambda: _finish_update(world, machine))
+    world.engine.after(_APPLY_SECONDS, lambda: _finish_update(world, machine))
 
 
 def _finish_update(world: ClusterState, machine: MachineRecord) -> None:
@@ -250,7 +250,7 @@ def _finish_update(world: ClusterState, machine: MachineRecord) -> None:
     machine.updating_reason = machine.old_kubelet_version = ""
     update_machine_status(world, machine)
     world.touch(machine)
-    world.engine.after(REBOOT_DELAY_SECONDS, lambda: _reboot_unless_deleted(world, machine))
+    world.engine.after(_REBOOT_DELAY_SECONDS, lambda: _reboot_unless_deleted(world, machine))
 
 
 def _reboot_unless_deleted(world: ClusterState, machine: MachineRecord) -> None:

@@ -28,7 +28,7 @@ from guards.simulator.state import ClusterState
 CONDITIONS_GRACE = timedelta(minutes=5)
 """How long Cluster API keeps the last node conditions without contact (--remote-conditions-grace-period)."""
 
-NOT_REPORTED = ConditionValue("Unknown", "NotYetReported", "Condition not yet reported")
+_NOT_REPORTED = ConditionValue("Unknown", "NotYetReported", "Condition not yet reported")
 DELETION_OVERDUE = timedelta(minutes=15)  # after which the Ready condition's message reports a deletion as slow
 
 
@@ -282,7 +282,7 @@ def _lines_with_status(machine: MachineRecord, values: dict[str, ConditionValue]
 
     gate_messages = {}
     for type_ in readiness_gates(machine):
-        gate = values.get(type_, NOT_REPORTED)
+        gate = values.get(type_, _NOT_REPORTED)
         if gate.status == status:
             gate_messages[type_] = gate.message
     return lines + component_lines(gate_messages)

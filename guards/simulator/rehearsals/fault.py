@@ -23,7 +23,7 @@ from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 MINUTE = 60.0
-HANG_SUMMARY = "a new machine hangs"
+_HANG_SUMMARY = "a new machine hangs"
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ class Fault:
     @property
     def description(self) -> str:
         """The label, preceded by the hanging machine if there is one."""
-        return f"{HANG_SUMMARY}; {self.label}" if self.follows_hang else self.label
+        return f"{_HANG_SUMMARY}; {self.label}" if self.follows_hang else self.label
 
 
 def node_registered_condition(world: World, name: str) -> Callable[[], bool]:

@@ -29,7 +29,7 @@ from guards.simulator.rehearsals.fault import (
 from guards.simulator.simulation import Simulation
 from guards.simulator.timing import NEVER
 
-BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}  # lets the run continue with two machines down
+_BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}  # lets the run continue with two machines down
 
 
 def _delete_with_stuck_hook(world: Simulation, name: str) -> None:
@@ -132,21 +132,21 @@ REMEDIATION_FAULTS = (
         summary="another machine is down too",
         rule="R-others",
         inject=hang_followed_by(on_peer(faults.not_ready)),
-        parameters=BUDGET_OF_TWO,
+        parameters=_BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="neighbour-updating",
         summary="another machine is being updated in place",
         rule="R-updating",
         inject=hang_followed_by(on_peer(faults.annotate_machine, UPDATE_IN_PROGRESS)),
-        parameters=BUDGET_OF_TWO,
+        parameters=_BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="neighbour-deleting",
         summary="a hook blocks the deletion of another machine",
         rule="R-deleting",
         inject=hang_followed_by(on_peer(_delete_with_stuck_hook)),
-        parameters=BUDGET_OF_TWO,
+        parameters=_BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="restored",
@@ -190,7 +190,7 @@ REMEDIATION_FAULTS = (
         summary="it had been hanging for an hour when the run began",
         rule="R-before",
         inject=_hang_before_the_run,
-        parameters=BUDGET_OF_TWO,
+        parameters=_BUDGET_OF_TWO,
     ),
     _remediation_fault(
         name="own-node",

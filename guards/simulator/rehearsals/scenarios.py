@@ -151,7 +151,7 @@ def _commit_and_scale(world: World) -> None:
     world.at(10 * MINUTE, partial(world.change_pool_spec, WORKERS, replicas=2))
 
 
-SCENARIO_LIST = (
+_SCENARIO_LIST = (
     Scenario(
         name="healthy",
         summary="3 control-plane machines and 3 workers roll one by one",
@@ -277,5 +277,5 @@ SCENARIO_LIST = (
     ),
 )
 
-SCENARIOS = {scenario.name: scenario for scenario in SCENARIO_LIST}
+SCENARIOS = {scenario.name: scenario for scenario in _SCENARIO_LIST}
 """All scenarios by name, in display order."""

@@ -9,13 +9,13 @@ Object = dict[str, Any]
 
 CAPI_GROUP = "cluster.x-k8s.io"
 CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
-CONTROL_PLANE_VERSION = "v1alpha3"
+_CONTROL_PLANE_VERSION = "v1alpha3"
 BOOTSTRAP_GROUP = "bootstrap.cluster.x-k8s.io"
-BOOTSTRAP_VERSION = "v1alpha3"
+_BOOTSTRAP_VERSION = "v1alpha3"
 INFRASTRUCTURE_GROUP = "infrastructure.cluster.x-k8s.io"
-INFRASTRUCTURE_VERSION = "v1alpha3"
+_INFRASTRUCTURE_VERSION = "v1alpha3"
 
-FINALIZERS = {
+_FINALIZERS = {
     "Machine": "machine.cluster.x-k8s.io",
     "MachineSet": "cluster.x-k8s.io/machineset",
     "MetalMachine": f"metalmachine.{INFRASTRUCTURE_GROUP}",
@@ -29,15 +29,15 @@ def format_timestamp(value: datetime) -> str:
 
 def api_version(kind: str, capi: str) -> str:
     if kind == "TalosControlPlane":
-        return f"{CONTROL_PLANE_GROUP}/{CONTROL_PLANE_VERSION}"
+        return f"{CONTROL_PLANE_GROUP}/{_CONTROL_PLANE_VERSION}"
     if kind == "KubeadmControlPlane":
         return f"{CONTROL_PLANE_GROUP}/{capi}"
     if kind in ("KubeadmConfig", "KubeadmConfigTemplate"):
         return f"{BOOTSTRAP_GROUP}/{capi}"
     if kind in ("TalosConfig", "TalosConfigTemplate"):
-        return f"{BOOTSTRAP_GROUP}/{BOOTSTRAP_VERSION}"
+        return f"{BOOTSTRAP_GROUP}/{_BOOTSTRAP_VERSION}"
     if kind in ("MetalMachine", "MetalMachineTemplate"):
-        return f"{INFRASTRUCTURE_GROUP}/{INFRASTRUCTURE_VERSION}"
+        return f"{INFRASTRUCTURE_GROUP}/{_INFRASTRUCTURE_VERSION}"
     return f"{CAPI_GROUP}/{capi}"
 
 
@@ -71,8 +71,8 @@ def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:
     if isinstance(record, PoolRecord) and record.spec_changed_at:
         changed_at = format_timestamp(record.spec_changed_at)
         metadata["managedFields"] = [{"manager": "git", "time": changed_at, "fieldsV1": {"f:spec": {}}}]
-    if record.kind in FINALIZERS:
-        metadata["finalizers"] = [FINALIZERS[record.kind]]
+    if record.kind in _FINALIZERS:
+        metadata["finalizers"] = [_FINALIZERS[record.kind]]
     if record.deleted is not None:
         metadata["deletionTimestamp"] = format_timestamp(record.deleted)
         metadata["deletionGracePeriodSeconds"] = 0

@@ -22,7 +22,7 @@ from guards.storage.local_volumes import LocalVolume
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
-SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
+_SHARED_NODE_DOCS = "docs/storage.md#several-instances-on-one-node"
 
 
 def copies(entry: StorageEntry, reader: Client) -> StorageReport:
@@ -141,7 +141,7 @@ def _find_drain_hold(
         return _drain_hold(cluster, node, "one instance", (_add_instance_remedy(cluster), accept_outage))
 
     list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
-    advice = f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE_DOCS})"
+    advice = f"move a replica of {cluster} to a Node that has no instance ({_SHARED_NODE_DOCS})"
     move_replica = inspection_remedy(advice, list_pods)
     are_all_pinned = cluster.desired_instance_count > 1 and len(pinned) >= cluster.desired_instance_count
     if cluster.has_primary_pdb and are_all_pinned:  # no instance can take over as the primary

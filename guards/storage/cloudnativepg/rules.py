@@ -16,7 +16,7 @@ from guards.storage.local_volumes import LocalVolume
 from guards.storage.steps import Refused
 from guards.storage.volumes import Volume
 
-STARTUP_GRACE = timedelta(minutes=2)
+_STARTUP_GRACE = timedelta(minutes=2)
 """How long a container may run without PostgreSQL before its instance counts as dead.
 
 On an empty directory the instance manager does not exit. It retries until the startup probe gives up, after an hour.
@@ -117,7 +117,7 @@ def _may_be_running(state: PostgresState, cluster: Cluster, instance: Instance) 
         return True
     if pod.starting_since is None:  # it has passed its startup probe, or that is unknown
         return True
-    return state.server_time - pod.starting_since < STARTUP_GRACE
+    return state.server_time - pod.starting_since < _STARTUP_GRACE
 
 
 def find_dead_pod(state: PostgresState, recorded: RecordedInstance) -> InstanceObject | None:

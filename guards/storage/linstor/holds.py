@@ -14,7 +14,7 @@ from guards.shared.check_specs import MISSING_VOLUME_PREFIX
 from guards.shared.messages.remedies import Remedy, Step, inspection_remedy, safe_remedy
 from guards.storage.copies import NodeHold
 
-TIME_TO_CONNECT = timedelta(minutes=5)
+_TIME_TO_CONNECT = timedelta(minutes=5)
 """How long before a Node's failure a replica elsewhere must have existed, to count as synchronized with that Node.
 
 The margin allows for a failure that Kubernetes has noticed late.
@@ -192,4 +192,4 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
         return False
     # A replica that is recreated on a wiped Node of the same name keeps its timestamp.
     exists_since = max(copy.created_at, registered_at)
-    return exists_since + TIME_TO_CONNECT <= down_since
+    return exists_since + _TIME_TO_CONNECT <= down_since

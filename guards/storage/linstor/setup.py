@@ -26,9 +26,9 @@ from guards.shared.storage import Disks
 from guards.storage.copies import NodeHold
 from guards.storage.linstor.holds import inspect_replicas_remedy, move_data_remedy, replica_count_remedy
 
-EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
+_EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
 """The annotation by which Piraeus keeps a Machine until its Node is empty."""
-SLOW_BALANCING_SECONDS = 1800
+_SLOW_BALANCING_SECONDS = 1800
 """The delay of balancing, in seconds, above which there is a warning."""
 _SATELLITE_CONFIG = "the LinstorSatelliteConfiguration"
 _POLICY_FOR = {Disks.WIPED: "Delete", Disks.KEPT: "Retain"}  # the deletion policy that works without an evacuation
@@ -67,7 +67,7 @@ def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> 
         yield "linstor/deleted-nodes", text
 
     # With that policy, only balancing replaces a dropped replica.
-    if "Delete" in policies and state.balancing_delay_seconds > SLOW_BALANCING_SECONDS:
+    if "Delete" in policies and state.balancing_delay_seconds > _SLOW_BALANCING_SECONDS:
         delay = format_duration(timedelta(seconds=state.balancing_delay_seconds))
         fix = "lower the controller's BalanceResourcesInterval and BalanceResourcesGracePeriod"
         yield "linstor/balancing-periods", f"LINSTOR may start each rebuild {delay} late; {fix}"
@@ -165,7 +165,7 @@ def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> I
         fix = safe_remedy(
             "use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines"
         )
-        yield replace(_setup_hold(node, "linstor/hooks", text, fix), exempting_annotation=EVACUATION_HOOK)
+        yield replace(_setup_hold(node, "linstor/hooks", text, fix), exempting_annotation=_EVACUATION_HOOK)
 
 
 def _unknown_count_hold(state: LinstorState, volume: Volume, replica: Replica) -> NodeHold:

@@ -20,9 +20,9 @@ from guards.storage.rook.evidence import Osd, OsdMap
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import StorageAction
 
-MARK_PREFIX = "capi-rollout/noout/"
+_MARK_PREFIX = "capi-rollout/noout/"
 """The prefix of the keys. The OSD's UUID follows."""
-MUTE_DURATION = "24h"
+_MUTE_DURATION = "24h"
 """The mute expires, so that a flag which a killed run has left behind shows in Ceph's health again."""
 
 
@@ -60,7 +60,7 @@ def plan_clear_noout(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[st
 
 def _read_marked_uuids(toolbox: Toolbox) -> list[str]:
     """Return the UUIDs of the OSDs whose flag is marked as set by a run."""
-    return [key.removeprefix(MARK_PREFIX) for key in toolbox.read_json("config-key", "dump", MARK_PREFIX)]
+    return [key.removeprefix(_MARK_PREFIX) for key in toolbox.read_json("config-key", "dump", _MARK_PREFIX)]
 
 
 def _read_flag_warning(toolbox: Toolbox) -> Object:
@@ -68,7 +68,7 @@ def _read_flag_warning(toolbox: Toolbox) -> Object:
 
 
 def _set_flag(toolbox: Toolbox, osd: Osd) -> None:
-    toolbox.run("config-key", "set", MARK_PREFIX + osd.uuid, str(osd))
+    toolbox.run("config-key", "set", _MARK_PREFIX + osd.uuid, str(osd))
     toolbox.run("osd", "set-group", "noout", str(osd))
 
 
@@ -76,10 +76,10 @@ def _mute_warning(toolbox: Toolbox, expected_messages: set[str]) -> None:
     """Mute the warning, unless it is also about somebody else's flag."""
     messages = {detail["message"] for detail in _read_flag_warning(toolbox).get("detail", ())}
     if messages and messages <= expected_messages:
-        toolbox.run("health", "mute", "OSD_FLAGS", MUTE_DURATION)
+        toolbox.run("health", "mute", "OSD_FLAGS", _MUTE_DURATION)
 
 
 def _clear_flag(toolbox: Toolbox, current_map: OsdMap, uuid: str) -> None:
     for osd in current_map.find_osds([uuid]):  # none if the OSD has been purged
         toolbox.run("osd", "unset-group", "noout", str(osd))
-    toolbox.run("config-key", "rm", MARK_PREFIX + uuid)
+    toolbox.run("config-key", "rm", _MARK_PREFIX + uuid)

@@ -18,10 +18,10 @@ from guards.storage.steps import StepContext, StorageAction
 from guards.storage.volumes import POD
 
 OPERATOR_SELECTOR = "app=rook-ceph-operator"
-PREPARE_JOB_SELECTOR = "app=rook-ceph-osd-prepare"
-CAUSE_PHRASES = ("skipping device", "failed", "no new devices")
+_PREPARE_JOB_SELECTOR = "app=rook-ceph-osd-prepare"
+_CAUSE_PHRASES = ("skipping device", "failed", "no new devices")
 """The words of the lines in which a prepare job says why it made no OSD."""
-MAX_QUOTED_LINES = 3
+_MAX_QUOTED_LINES = 3
 MAX_LINE_LENGTH = 170
 _MAX_LOG_BYTES = 1_000_000
 
@@ -76,7 +76,7 @@ def describe_prepare_job(call: StepContext) -> str:
     causes = _extract_causes(log)
     if not causes:
         return f"its prepare job {latest.name} ({latest.phase}) names no cause"
-    quoted_lines = [printable(cause, MAX_LINE_LENGTH) for cause in causes[-MAX_QUOTED_LINES:]]
+    quoted_lines = [printable(cause, MAX_LINE_LENGTH) for cause in causes[-_MAX_QUOTED_LINES:]]
     return f"its prepare job said: {' / '.join(quoted_lines)}"
 
 
@@ -87,12 +87,12 @@ def _extract_causes(log: str) -> list[str]:
         # A line starts with its time, level and package, as in `2026-01-05 10:00:00.000000 I | cephosd: `.
         _, _, after_level = line.partition(" | ")
         message = after_level or line
-        if any(phrase in message for phrase in CAUSE_PHRASES):
+        if any(phrase in message for phrase in _CAUSE_PHRASES):
             causes.append(message)
     return list(dict.fromkeys(causes))
 
 
 def _list_prepare_pods(call: StepContext) -> list[_Pod]:
     """Return the pods of Rook's prepare jobs on the successor's Node."""
-    pods = call.reader.list(POD, call.entry.namespace, PREPARE_JOB_SELECTOR, _parse_pod)
+    pods = call.reader.list(POD, call.entry.namespace, _PREPARE_JOB_SELECTOR, _parse_pod)
     return [pod for pod in pods if pod.node == call.hook_values["successor_node"]]

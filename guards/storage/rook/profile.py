@@ -9,7 +9,7 @@ from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile
 
-UNSAFE_HEALTH_CODES = (
+_UNSAFE_HEALTH_CODES = (
     "MGR_DOWN",
     "MON_DOWN",
     "OSD_DOWN",
@@ -29,9 +29,9 @@ HEALTHY_CEL = (
     "object.status.ceph.health == 'HEALTH_OK' && "
     f"now - timestamp(object.status.ceph.lastChecked) < duration('{MAX_STATUS_AGE_SECONDS}s') && "
     "!(has(object.status.ceph.details) && "
-    f"object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE_HEALTH_CODES)}))"
+    f"object.status.ceph.details.exists(code, code in {json.dumps(_UNSAFE_HEALTH_CODES)}))"
 )
-STABLE_SECONDS = 180
+_STABLE_SECONDS = 180
 """How long Ceph must stay healthy before a permit.
 
 A status can be 120 s old, and Ceph overlooks a dead manager or OSD for 30 s. The period exceeds their sum, so that a
@@ -77,7 +77,7 @@ def profile(entry: StorageEntry) -> StorageProfile:
 
     return StorageProfile(
         checks=(
-            Check("health", stable_seconds=STABLE_SECONDS, source=health_check),
+            Check("health", stable_seconds=_STABLE_SECONDS, source=health_check),
             Check("recovery", stable_seconds=60, source=recovery_check),
         ),
         steps=_STEPS_FOR_WIPED_DISKS if wiped else _STEPS_FOR_KEPT_DISKS,

@@ -17,7 +17,7 @@ from guards.storage.steps import Refused
 
 _UUID_PREFIX_LENGTH = 8
 
-DISK_WIPING_DOCS = "docs/storage.md#how-to-wipe-a-disk"
+_DISK_WIPING_DOCS = "docs/storage.md#how-to-wipe-a-disk"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,14 +100,16 @@ def _purged_osd_remedies(successor: SuccessorNode, purged: Sequence[OsdDeploymen
         # The user may read this advice much later, when the device path and the Deployment's name can belong to
         # another OSD. So the disk is identified by its UUID.
         wipe = f"wipe only that disk on Node {successor.node_name} whose label has {_describe_uuids(purged)}"
-        yield Remedy(f"{wipe} ({DISK_WIPING_DOCS}), and delete its Deployment", delete)
+        yield Remedy(f"{wipe} ({_DISK_WIPING_DOCS}), and delete its Deployment", delete)
     else:
         yield safe_remedy("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
         yield _skipped_disks_remedy(successor)
 
 
 def _skipped_disks_remedy(successor: SuccessorNode) -> Remedy:
-    text = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({DISK_WIPING_DOCS})"
+    text = (
+        f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({_DISK_WIPING_DOCS})"
+    )
     return inspection_remedy(text, _prepare_log_command(successor))
 
 

@@ -18,8 +18,8 @@ from guards.storage.rook.setup import missing_toolbox_obstacle
 from guards.storage.steps import Refused, StepContext
 from guards.storage.volumes import POD, is_ready
 
-COMMAND_TIMEOUT_SECONDS = 30
-SESSION_SECONDS = 60
+_COMMAND_TIMEOUT_SECONDS = 30
+_SESSION_SECONDS = 60
 """How long after a Toolbox was opened its commands may still run."""
 _RESULT_MARGIN_SECONDS = 5
 """How much longer the connection stays open, so that the exit code of a killed command can arrive."""
@@ -47,7 +47,7 @@ class Toolbox:
         self._run = run
         self._monotonic = monotonic
 
-        clock = run(("date", "+%s"), COMMAND_TIMEOUT_SECONDS)
+        clock = run(("date", "+%s"), _COMMAND_TIMEOUT_SECONDS)
         if clock.exit_code or not clock.stdout.strip().isdecimal():
             errors = printable(clock.stderr, _MAX_DATE_ERROR_LENGTH)
             raise Refused(f"the toolbox in {namespace} cannot run date: {errors}")
@@ -61,17 +61,17 @@ class Toolbox:
         except ValueError as error:
             raise Refused(f"`ceph {' '.join(arguments)}` in {self.namespace} printed no JSON: {error}") from error
 
-    def run(self, *arguments: str, partial: bool = False, within: int = SESSION_SECONDS) -> str:
+    def run(self, *arguments: str, partial: bool = False, within: int = _SESSION_SECONDS) -> str:
         """Run `ceph` with these arguments, and return its output. Raise Refused if it fails or times out.
 
         With `partial`, the output of a failed command is returned too, as when only some OSDs answer. The command is
         killed at the latest `within` seconds after the Toolbox was opened.
         """
         elapsed = int(self._monotonic() - self._opened_at)
-        deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_TIMEOUT_SECONDS, within)
+        deadline = self._opened_on_pod_clock + min(elapsed + _COMMAND_TIMEOUT_SECONDS, within)
         # The second "sh" is the script's $0.
         command = ("sh", "-c", DEADLINE_SCRIPT, "sh", str(deadline), "ceph", "--format=json", *arguments)
-        result = self._run(command, COMMAND_TIMEOUT_SECONDS + _RESULT_MARGIN_SECONDS)
+        result = self._run(command, _COMMAND_TIMEOUT_SECONDS + _RESULT_MARGIN_SECONDS)
 
         subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
         hint = f"Next: run {self.format_command('health detail')}"

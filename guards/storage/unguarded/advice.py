@@ -19,7 +19,7 @@ from guards.storage.unguarded.drivers import DataLocation, Replicas
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
 
-MAX_NAMED_CLAIMS = 20
+_MAX_NAMED_CLAIMS = 20
 """How many claims a remedy names. A run stores its remedies in the Lease."""
 
 # Names from the cluster are cut to these lengths, which every valid Kubernetes name fits into.
@@ -199,8 +199,8 @@ def _format_claim_count(question: StorageQuestion) -> str:
 
 
 def _format_claim_names(question: StorageQuestion) -> str:
-    names = ", ".join(_format_claim(bound) for bound in question.selected_volumes[:MAX_NAMED_CLAIMS])
-    if others := question.selected_volumes[MAX_NAMED_CLAIMS:]:
+    names = ", ".join(_format_claim(bound) for bound in question.selected_volumes[:_MAX_NAMED_CLAIMS])
+    if others := question.selected_volumes[_MAX_NAMED_CLAIMS:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
 

@@ -31,7 +31,7 @@ BUGS = (
     Bug("n-unknown-is-done", DONE, "    if pool.unknown_state_reasons:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),
     # remediation actions
-    Bug("a-unasked-time-counts", SILENCE, "now - run_state.talos_queried_at > MAX_QUERY_GAP", "False",
+    Bug("a-unasked-time-counts", SILENCE, "now - run_state.talos_queried_at > _MAX_QUERY_GAP", "False",
         S + "test_unreachable_timer_restarts_after_long_gap_between_queries"),
     Bug("a-silence-of-all", SILENCE, "\n        and _others_answer(machine, answers)", "",
         S + "test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine"),

@@ -45,7 +45,7 @@ BUGS = (
     Bug("dots-in-keys", TRIGGER, 'key.replace(".", r"\\.")', "key", T + "test_argo_events_sensor_and_periodic_resync_create_identical_workflows"),
     Bug("postponed-without-a-word", TRIGGERED, ", **metadata}", "}", T + "test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines"),
     Bug("name-of-a-float", TRIGGER, " | int64 }}", " }}", T + "test_large_control_plane_generation_number_appears_as_a_plain_integer_in_the_workflow_name"),
-    Bug("arguments-shifted", TRIGGER, "for index, argument in enumerate(TRIGGER_ARGUMENTS)", "for index, argument in enumerate(ARGUMENT_EVENT_PATHS, 1)",
+    Bug("arguments-shifted", TRIGGER, "for index, argument in enumerate(TRIGGER_ARGUMENTS)", "for index, argument in enumerate(_ARGUMENT_EVENT_PATHS, 1)",
         T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),
     Bug("argument-of-something-else", TRIGGER, '"tcpGeneration": "body.metadata.generation"',
         '"tcpGeneration": "body.metadata.resourceVersion"', T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),

@@ -6,12 +6,12 @@ from typing import Any
 
 import yaml
 
+from tests.support.export.fixtures import REPOSITORY
 from workflows.manifests.hooks import templates
 from workflows.site import Site
 from workflows.yamls import plain
 
-ROOT = Path(__file__).parents[3]
-EXAMPLE = ROOT / "tests/support/defaults/rollout.yaml"
+EXAMPLE = REPOSITORY / "tests/support/defaults/rollout.yaml"
 IMPORTS = "from hera.workflows import *\nfrom hera.shared import global_config\n"
 NOTIFY = {"name": "notify", "container": {"image": "curl:8", "command": ["curl"]}}
 DRAIN = {"name": "drain", "templateRef": {"name": "ops", "template": "drain"}, "inputs": ["machine", "node"]}

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from guards.shared.argo.hooks import HOOK_INPUTS
-from tests.support.export.hooked import MINE, NOTIFY, ROOT, written
+from tests.support.export.fixtures import REPOSITORY
+from tests.support.export.hooked import MINE, NOTIFY, written
 from workflows import SiteError, run_hook
 
 pytestmark = pytest.mark.thorough
@@ -18,10 +19,10 @@ ECHO = "@script()\ndef hook(**values):\n    print('noise')\n    return values"
 
 
 def test_example_of_the_manual_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    page = (ROOT / "docs/hooks.md").read_text(encoding="utf-8")
+    page = (REPOSITORY / "docs/hooks.md").read_text(encoding="utf-8")
     blocks = re.findall(r"```(?:yaml|python)\n(.*?)```", page, re.DOTALL)
     (tmp_path / "rollout.yaml").write_text(
-        (ROOT / "rollout.yaml").read_text() + blocks[0].removeprefix("enforce: true\n")
+        (REPOSITORY / "rollout.yaml").read_text() + blocks[0].removeprefix("enforce: true\n")
     )
     (tmp_path / "hooks.py").write_text(blocks[1])
     monkeypatch.chdir(tmp_path)

@@ -35,7 +35,7 @@ from workflows.submission.workflow import APPLY_COMMAND
 
 EXPORT_COMMAND = "capi-rollout export"
 
-PINNED_SPEC_FIELDS = {
+_PINNED_SPEC_FIELDS = {
     "onExit",
     "ttlStrategy",
     "podGC",
@@ -49,8 +49,8 @@ PINNED_SPEC_FIELDS = {
 A WorkflowTemplate exported by an earlier release still inherits them from `workflowDefaults`.
 """
 
-OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
-COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
+_OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
+_COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
 _ENDS_RUNS_ON_CHANGE = (
     "is Secure, so a change of the WorkflowTemplate freezes every active run, or ends it without a report; "
     "use Strict, or stop the runs before each sync (docs/compatibility.md)"
@@ -218,7 +218,7 @@ def _check_inherited_fields(spec: Object, template: Object) -> Iterator[ResultRo
     if not template or get_str(template, "spec", "onExit"):
         return
 
-    inherited = ", ".join(sorted(PINNED_SPEC_FIELDS.intersection(spec)))
+    inherited = ", ".join(sorted(_PINNED_SPEC_FIELDS.intersection(spec)))
     if inherited:
         message = f"{describe_object(template)} is from an earlier release and inherits the default {inherited}"
         yield failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}")
@@ -234,12 +234,12 @@ def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:
     # `kubectl set env ... NAME-` removes a variable.
     unset = f"kubectl -n {metadata['namespace']} set env deployment/{metadata['name']}"
     with_helm = "# with Helm, edit the value controller.extraEnv"
-    if controller.get_env_var(OFFLOAD_VARIABLE) == "true":
-        message = f"{OFFLOAD_VARIABLE} hides the steps from the report, so every run fails"
-        yield failure_row(message, f"{unset} {OFFLOAD_VARIABLE}-  {with_helm}")
-    if controller.get_env_var(COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
-        message = f"{COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported"
-        yield warning_row(message, f"{unset} {COMPRESSION_VARIABLE}-  {with_helm}")
+    if controller.get_env_var(_OFFLOAD_VARIABLE) == "true":
+        message = f"{_OFFLOAD_VARIABLE} hides the steps from the report, so every run fails"
+        yield failure_row(message, f"{unset} {_OFFLOAD_VARIABLE}-  {with_helm}")
+    if controller.get_env_var(_COMPRESSION_VARIABLE).lower() in ("zstd", "brotli"):
+        message = f"{_COMPRESSION_VARIABLE} is not gzip, so a run above 1 MiB fails unreported"
+        yield warning_row(message, f"{unset} {_COMPRESSION_VARIABLE}-  {with_helm}")
 
 
 def _find_controller_effects(controller: ArgoController) -> Iterator[SettingEffect]:

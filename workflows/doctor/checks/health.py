@@ -8,7 +8,7 @@ from guards.shared.check_specs import PrometheusCheck
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 
-SEVERITY_BY_STATE = {
+_SEVERITY_BY_STATE = {
     CheckState.PASSING: Severity.GOOD,
     CheckState.FAILING: Severity.BAD,
     CheckState.UNKNOWN: Severity.UNKNOWN,
@@ -22,7 +22,7 @@ def report_health_checks(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     for result in facts.health_check_results:
         cluster = f"{result.namespace}/{result.cluster_name}"
-        yield ResultRow(SEVERITY_BY_STATE[result.outcome.state], result.message).for_cluster(cluster)
+        yield ResultRow(_SEVERITY_BY_STATE[result.outcome.state], result.message).for_cluster(cluster)
 
         check = result.check
         if isinstance(check.source, PrometheusCheck) and re.search(r"\bALERTS\b", check.source.query):

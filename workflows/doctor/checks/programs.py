@@ -23,15 +23,15 @@ from workflows.site.storage_levels import cluster_storage_entries
 CAPI_IMAGE = "cluster-api-controller"
 ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
 """The oldest supported patch of each minor release of Argo Workflows. The last one is the newest that was tested."""
-OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
+_OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
     CAPI_IMAGE: ((1, 11, 0),),  # in older releases, the next worker may be deleted before the new one is reported
     "workflow-controller": ARGO_RELEASES,
     "argo-events": ((1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
-NEWEST_TESTED = {CAPI_IMAGE: (1, 14), "workflow-controller": ARGO_RELEASES[-1][:2], "argo-events": (1, 9)}
+_NEWEST_TESTED = {CAPI_IMAGE: (1, 14), "workflow-controller": ARGO_RELEASES[-1][:2], "argo-events": (1, 9)}
 """The newest minor release of each controller that was tested. A later one is reported as not checked."""
-MAX_MINORS_PER_UPGRADE = 3
+_MAX_MINORS_PER_UPGRADE = 3
 """The most minor releases that one upgrade of Cluster API may span.
 
 clusterctl does not enforce this limit for an upgrade from below 1.10, so the advice states it.
@@ -63,14 +63,14 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
         return warning_row(f"served at {served}; the image of {describe_object(deployment)} has no version tag")
 
     message = f"{format_version(version)}, served at {served}"
-    if not _is_supported(version, OLDEST_SUPPORTED[image]):
+    if not _is_supported(version, _OLDEST_SUPPORTED[image]):
         return upgrade_row(message, _upgrade_advice(image, version))
     if not get_int(deployment, "status", "readyReplicas"):
         return failure_row(f"{message}; {describe_object(deployment)} is not ready")
-    if _minor_release(version) > NEWEST_TESTED[image]:
+    if _minor_release(version) > _NEWEST_TESTED[image]:
         return warning_row(
             f"not checked: {describe_object(deployment)} runs {format_version(version)}, "
-            f"but the newest tested release is {format_version(NEWEST_TESTED[image])}; "
+            f"but the newest tested release is {format_version(_NEWEST_TESTED[image])}; "
             "upgrade capi-rollout, or first roll a cluster that you can spare",
             "capi-rollout drill",
         )
@@ -78,14 +78,14 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
 
 
 def _upgrade_advice(image: str, version: Version) -> str:
-    oldest = next(supported for supported in OLDEST_SUPPORTED[image] if supported > version)
+    oldest = next(supported for supported in _OLDEST_SUPPORTED[image] if supported > version)
     if image != CAPI_IMAGE:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
         return f"Upgrade {name} from {format_version(version)} to {format_version(oldest)} or a later patch."
 
     required = _minor_release(oldest)
     major, minor = _minor_release(version)
-    furthest = (major, minor + MAX_MINORS_PER_UPGRADE)
+    furthest = (major, minor + _MAX_MINORS_PER_UPGRADE)
     if furthest < required:
         target = f"{format_version(required)} in steps, first to at most {format_version(furthest)}"
     elif furthest == required:

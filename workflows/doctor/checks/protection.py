@@ -24,7 +24,7 @@ from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
 
-EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
+_EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
 _POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
@@ -46,9 +46,9 @@ def _compare_with_export(facts: DoctorFacts, namespace: str) -> Iterator[ResultR
         name = exported["metadata"]["name"]
         applied = facts.get(kind, ALL_NAMESPACES, name)
         if applied is None:
-            yield failure_row(f"{kind} {name} does not exist", EXPORT_AND_APPLY)
+            yield failure_row(f"{kind} {name} does not exist", _EXPORT_AND_APPLY)
         elif applied.get("spec") != exported["spec"]:
-            yield failure_row(f"{kind} {name} differs from the export", EXPORT_AND_APPLY)
+            yield failure_row(f"{kind} {name} differs from the export", _EXPORT_AND_APPLY)
 
 
 def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool) -> Iterator[ResultRow]:
@@ -63,7 +63,7 @@ def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool
     exported_settings = _protect_settings(objects.build_rollout_permit(site, cluster))
     if applied_settings != exported_settings:
         message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
-        yield failure_row(message, EXPORT_AND_APPLY)
+        yield failure_row(message, _EXPORT_AND_APPLY)
     elif not site.protects(cluster):
         keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
         yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")

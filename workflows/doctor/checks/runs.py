@@ -14,7 +14,7 @@ from guards.shared.naming import lease_name
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 
-STALL_THRESHOLD = timedelta(minutes=5)
+_STALL_THRESHOLD = timedelta(minutes=5)
 """A run has stalled after this long without renewing its Lease. A step does so every 15 s, but its pod must start."""
 
 
@@ -34,7 +34,7 @@ def check_blocking_runs(facts: DoctorFacts) -> Iterator[ResultRow]:
             rows.append(failure_row(stall))
     for name, run in active_runs.items():
         # A run has a phase once the controller has picked it up.
-        if not get_str(run, "status", "phase") and facts.now - creation_time(run) > STALL_THRESHOLD:
+        if not get_str(run, "status", "phase") and facts.now - creation_time(run) > _STALL_THRESHOLD:
             message = f"{name}: has not started; the workflow controller may be down or at its parallelism limit"
             rows.append(warning_row(message))
     rows += [_suspension_row(run) for run in active_runs.values() if is_suspended(run)]
@@ -66,7 +66,7 @@ def _describe_stall(facts: DoctorFacts, lease: Object, active_runs: dict[str, Ob
     renewed_at = get_time(lease, "spec", "renewTime")
     if holder is None or renewed_at is None:
         return None
-    if facts.now - renewed_at <= STALL_THRESHOLD:
+    if facts.now - renewed_at <= _STALL_THRESHOLD:
         return None
 
     run = active_runs.get(holder.workflow_name)

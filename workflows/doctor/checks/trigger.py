@@ -28,7 +28,7 @@ _EVENTS_DISABLED_MESSAGE = "events.enabled is false: no event starts a run"
 MISSING_BUS_ADVICE = (
     f"kubectl get {EVENT_BUSES} -A  # then set events.eventBus: {{name: NAME, namespace: NAMESPACE}} in rollout.yaml"
 )
-FOREIGN_SENSOR_ADVICE = (
+_FOREIGN_SENSOR_ADVICE = (
     f"{APPLY_MANAGEMENT_OVERLAY}  # but if it belongs to another installation, use an EventBus in another namespace"
 )
 
@@ -59,7 +59,7 @@ def _check_object(facts: DoctorFacts, kind: Kind, name: str) -> ResultRow:
         target_namespace = runs_namespace(applied)
         if target_namespace and target_namespace != site.argo.namespace:
             message = f"{subject} starts runs in {target_namespace}, not in {site.argo.namespace}"
-            return failure_row(message, FOREIGN_SENSOR_ADVICE)
+            return failure_row(message, _FOREIGN_SENSOR_ADVICE)
 
     owner_label = f"{kind.name.lower()}-name"  # Argo Events sets `sensor-name`, for example
     pods = [pod for pod in facts.list_objects(POD, namespace) if get_label(pod, owner_label) == name]

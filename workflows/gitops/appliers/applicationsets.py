@@ -38,7 +38,7 @@ from workflows.terminal import shell
 from workflows.yamls.located import SourceLocation, YamlNode
 
 KeyPath = tuple[str | int, ...]
-RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
+_RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")
 """The keys of an Application source that affect how its manifests are rendered."""
 
 
@@ -167,7 +167,7 @@ def _find_unresolved_options(template: YamlNode) -> list[_RenderOption]:
     """Return the source options (`kustomize`, `helm` and so on) that still contain a `{{ }}` placeholder."""
     options: list[_RenderOption] = []
     for source in _source_key_paths(template):
-        for key in RENDER_OPTION_KEYS:
+        for key in _RENDER_OPTION_KEYS:
             node = template.at(*source, key)
             if node and PLACEHOLDER_PATTERN.search(json.dumps(node.to_python())):
                 options.append(_RenderOption((*source, key), node))

@@ -38,9 +38,9 @@ from workflows.terminal import shell
 from workflows.yamls.located import YamlNode
 from workflows.yamls.reading import YamlLimitExceeded
 
-IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
+_IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
 """Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""
-KUSTOMIZE_OVERRIDE_KEYS = (
+_KUSTOMIZE_OVERRIDE_KEYS = (
     "namespace",
     "namePrefix",
     "nameSuffix",
@@ -52,7 +52,7 @@ KUSTOMIZE_OVERRIDE_KEYS = (
 )
 """The fields of `source.kustomize` that Argo CD copies into the kustomization. `images` affects no machine."""
 
-SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
+_SKIP_FILE_MARKER = "+argocd:skip-file-rendering"
 MAX_GLOB_EXPANSIONS = 1_000  # the maximum number of patterns that the braces in one pattern may expand to
 _BRACED_LIST = re.compile(r"(\{[^{}]*\})")
 
@@ -85,7 +85,7 @@ def render_application(app: Object, context: RenderContext, generated_app_id: st
 def _destination_cluster_id(spec: YamlNode, generated_app_id: str) -> str:
     """Return an identifier of the Application's destination, which is empty for the cluster in which Argo CD runs."""
     destination = spec.text("destination", "server") or spec.text("destination", "name")
-    if destination in IN_CLUSTER_DESTINATIONS:
+    if destination in _IN_CLUSTER_DESTINATIONS:
         return ""
     if "{{" in destination:  # an ApplicationSet's placeholder, so each generated Application may have another cluster
         return f"{destination} {generated_app_id}"
@@ -204,7 +204,7 @@ def _source_type(source: YamlNode, folder: str, context: RenderContext) -> str:
 
 def _kustomize_overrides(source: YamlNode, folder: str, context: RenderContext) -> Overlay | None:
     overlay = {}
-    for key in KUSTOMIZE_OVERRIDE_KEYS:
+    for key in _KUSTOMIZE_OVERRIDE_KEYS:
         if node := source.at("kustomize", key):
             overlay[key] = node
     if "components" in overlay and source.text("kustomize", "ignoreMissingComponents") == "True":
@@ -288,7 +288,7 @@ def _read_files(selection: _FileSelection, context: RenderContext) -> Build:
     paths = set()
     objects = []
     for path in _selected_files(selection, context.list_manifest_paths(folder)):
-        if SKIP_FILE_MARKER not in str(context.document_cache.read_text(path)):
+        if _SKIP_FILE_MARKER not in str(context.document_cache.read_text(path)):
             paths.add(path)
             objects += context.document_cache.read_objects(path)
 

@@ -36,7 +36,7 @@ from workflows.gitops.repository.files import YAML_SUFFIXES, path_prefixes
 from workflows.terminal import shell
 from workflows.yamls.located import YamlNode, to_node
 
-KUSTOMIZE_KEYS = {
+_KUSTOMIZE_KEYS = {
     "targetNamespace": "namespace",
     "namePrefix": "namePrefix",
     "nameSuffix": "nameSuffix",
@@ -47,7 +47,7 @@ KUSTOMIZE_KEYS = {
 }
 """Maps a Flux Kustomization's spec keys to the kustomization.yaml keys that Flux writes them to."""
 
-DEFAULT_IGNORED_NAMES = (
+_DEFAULT_IGNORED_NAMES = (
     ".sops.yaml",
     ".goreleaser.yml",
     ".flux.yaml",
@@ -202,7 +202,7 @@ def _build_folder(manifest: Object, folder: str, siblings: list[Object], context
 def _kustomize_overrides(manifest: Object) -> Overlay:
     """Return the settings that Flux writes into the folder's kustomization before it builds it."""
     overlay = {}
-    for flux_key, kustomize_key in KUSTOMIZE_KEYS.items():
+    for flux_key, kustomize_key in _KUSTOMIZE_KEYS.items():
         if node := manifest.root.at("spec", flux_key):
             overlay[kustomize_key] = node
     if merge_patches := manifest.root.at("spec", "patchesStrategicMerge"):
@@ -284,7 +284,7 @@ def _is_ignored(file: str, root: str, spec_ignore: str, document_cache: Document
     The last matching pattern decides. Unlike in git, it can include a file again below an excluded folder.
     """
     path_parts = os.path.relpath(file, root).split("/")
-    ignored = any(part in DEFAULT_IGNORED_NAMES for part in path_parts)
+    ignored = any(part in _DEFAULT_IGNORED_NAMES for part in path_parts)
 
     for depth in range(len(path_parts)):
         ignore_file = os.path.join(root, *path_parts[:depth], ".sourceignore")

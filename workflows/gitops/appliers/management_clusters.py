@@ -21,7 +21,7 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import APPLIER_KINDS, Object, ObjectKey, group_pairs
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 
-SINGLETON_KINDS = {
+_SINGLETON_KINDS = {
     *APPLIER_KINDS,
     (CLUSTER.group, CLUSTER.name),
     (WORKFLOW_TEMPLATE_KIND.group, WORKFLOW_TEMPLATE_KIND.name),
@@ -142,4 +142,4 @@ def _is_singleton(key: ObjectKey) -> bool:
     group, kind, _, name = key
     if kind == "ConfigMap" and name != ARGO_CD_CONFIG_MAP:
         return False
-    return (group, kind) in SINGLETON_KINDS
+    return (group, kind) in _SINGLETON_KINDS

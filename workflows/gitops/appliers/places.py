@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 
-MAX_PARENT_LEVELS = 8  # the number of parent folders to try as the repository root if git does not report it
+_MAX_PARENT_LEVELS = 8  # the number of parent folders to try as the repository root if git does not report it
 
 
 class RepoPaths:
@@ -26,7 +26,7 @@ class RepoPaths:
         self._verified_folder = os.path.normpath(folder)
         self._repo_root = repo_root
         self._candidate_roots = [repo_root] if repo_root else []
-        for levels in range(MAX_PARENT_LEVELS):
+        for levels in range(_MAX_PARENT_LEVELS):
             self._candidate_roots.append(os.path.normpath(f"{self._real_verified_folder}/{'../' * levels}"))
         self.remote_urls = {normalize_repo_url(url) for url in remote_urls}
 

@@ -35,7 +35,7 @@ _VARIABLE = re.compile(
     r")?\}"
 )
 """Matches `$$` or an innermost variable. Groups: name, case operator, default operator, default, function, argument."""
-MAX_NESTING = 5  # the maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`
+_MAX_NESTING = 5  # the maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`
 _LITERAL_DOLLAR = "\0"  # hides an escaped `$` from the later passes over nested variables
 _UNRESOLVED_DOLLAR = "\1"  # hides the `$` of a variable that stays in the text, so that it is not reported as invalid
 _OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
@@ -98,7 +98,7 @@ class PostBuildVariables:
             return node
 
         text = node.value
-        for _ in range(MAX_NESTING):  # each pass expands the innermost variables
+        for _ in range(_MAX_NESTING):  # each pass expands the innermost variables
             text = _VARIABLE.sub(lambda match: self._expand_variable(match, node, uncertain), text)
         if "${" in text:
             self.invalid_nodes.append(node)

@@ -10,7 +10,7 @@ from workflows.gitops.objects import BOOTSTRAP_TEMPLATES, Object, may_be_same_na
 from workflows.gitops.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, closest_candidates
 
 _UNKNOWN_CLUSTER = ""
-SKIPPED_KEY = "\0"
+_SKIPPED_KEY = "\0"
 """The key for irrelevant kinds in `Tree.index_visible_objects`, which needs one for every object. No name equals it."""
 
 
@@ -47,10 +47,10 @@ def _find_all_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]
 
 def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[AppliedObject]:
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
-    cluster = cluster_of_control_plane(tree, applier, control_plane)
+    cluster = _cluster_of_control_plane(tree, applier, control_plane)
     pools_by_cluster = tree.index_visible_objects(applier, _worker_cluster_key)
     if cluster == _UNKNOWN_CLUSTER:
-        cluster_names = list(pools_by_cluster.keys() - {SKIPPED_KEY})  # any pool may be its own
+        cluster_names = list(pools_by_cluster.keys() - {_SKIPPED_KEY})  # any pool may be its own
     else:
         cluster_names = [cluster, _UNKNOWN_CLUSTER]
 
@@ -63,10 +63,10 @@ def _find_workers(tree: Tree, applier: Applier, control_plane: Object) -> list[A
 
 
 def _worker_cluster_key(item: Object) -> str:
-    return declared_cluster_name(item) if item.is_kind(MACHINE_DEPLOYMENT) else SKIPPED_KEY
+    return declared_cluster_name(item) if item.is_kind(MACHINE_DEPLOYMENT) else _SKIPPED_KEY
 
 
-def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
+def _cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
     if name := declared_cluster_name(item):
         return name
@@ -86,10 +86,10 @@ def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:
     if item.is_kind(CLUSTER):
         return item.name
     # This also works for a MachineDeployment, which declares its cluster's name.
-    return cluster_of_control_plane(tree, applier, item)
+    return _cluster_of_control_plane(tree, applier, item)
 
 
 def _control_plane_key(item: Object) -> str:
     if item.is_kind(CLUSTER):
         return item.root.text("spec", "controlPlaneRef", "name")
-    return SKIPPED_KEY
+    return _SKIPPED_KEY

@@ -30,20 +30,20 @@ from workflows.gitops.tree import Tree
 from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 TOPOLOGY_PATH = ("spec", "topology")
-WORKER_POOLS_PATH = ("workers", "machineDeployments")
-HARMLESS_PATCH_TARGETS = {"infrastructureCluster", "machinePoolClass"}
+_WORKER_POOLS_PATH = ("workers", "machineDeployments")
+_HARMLESS_PATCH_TARGETS = {"infrastructureCluster", "machinePoolClass"}
 """ClusterClass patch targets that do not affect the control plane or MachineDeployments."""
 
-NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
+_NO_SURGE = {"rollingUpdate": {"maxSurge": 0}}
 """A valid strategy to assume if the manifests do not determine one, so that the pool's size can still be checked."""
 
-HEALTH_CHECK_KEYS = ("healthCheck", "machineHealthCheck")
-ENABLED_KEYS = ("enabled", "enable")
+_HEALTH_CHECK_KEYS = ("healthCheck", "machineHealthCheck")
+_ENABLED_KEYS = ("enabled", "enable")
 """The key that enables a MachineHealthCheck in a Cluster's topology: `enabled` in v1beta2, `enable` in v1beta1."""
 
 
 def list_worker_pools(cluster: Object) -> list[YamlNode]:
-    return cluster.root.items(*TOPOLOGY_PATH, *WORKER_POOLS_PATH)
+    return cluster.root.items(*TOPOLOGY_PATH, *_WORKER_POOLS_PATH)
 
 
 def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
@@ -59,7 +59,7 @@ def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object 
 
 def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
     if cluster_class:
-        for entry in cluster_class.root.items("spec", *WORKER_POOLS_PATH):
+        for entry in cluster_class.root.items("spec", *_WORKER_POOLS_PATH):
             if entry.text("class") == pool.text("class"):
                 return entry
     return None
@@ -97,7 +97,7 @@ def _touches_machines(patch: YamlNode) -> bool:
     if not definitions:
         return True
     for definition in definitions:
-        if not HARMLESS_PATCH_TARGETS.issuperset(definition.entries("selector", "matchResources")):
+        if not _HARMLESS_PATCH_TARGETS.issuperset(definition.entries("selector", "matchResources")):
             return True
     return False
 
@@ -163,7 +163,7 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
 
     strategy = _template_strategy(template, cluster_class, adapter.strategy_path)
     if strategy is None:
-        strategy = to_node(NO_SURGE, replicas.place)
+        strategy = to_node(_NO_SURGE, replicas.place)
 
     replicas_field = _nest_under(_within_spec(adapter.replicas_path), replicas)
     strategy_field = _nest_under(_within_spec(adapter.strategy_path), strategy)
@@ -225,9 +225,9 @@ def _derive_health_check(
 ) -> Iterator[Object]:
     """Yield one pool's MachineHealthCheck, if any, given the pool's settings in the Cluster and in the ClusterClass."""
     if override := _health_check(settings):
-        if any(override.text(key) == "False" for key in ENABLED_KEYS):
+        if any(override.text(key) == "False" for key in _ENABLED_KEYS):
             return
-        content = {key: node for key, node in override.entries().items() if key not in ENABLED_KEYS}
+        content = {key: node for key, node in override.entries().items() if key not in _ENABLED_KEYS}
         if content:  # any setting in the Cluster replaces the whole check of the class
             version = cluster.root.text("apiVersion")
             spec = YamlNode(content, override.place)
@@ -244,7 +244,7 @@ def _derive_health_check(
 def _health_check(settings: YamlNode | None) -> YamlNode | None:
     if settings is None:
         return None
-    for key in HEALTH_CHECK_KEYS:
+    for key in _HEALTH_CHECK_KEYS:
         if check := settings.at(key):
             return check
     return None

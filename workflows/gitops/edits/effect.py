@@ -30,7 +30,7 @@ from workflows.gitops.edits.values import FieldPath, find_differences, format_fi
 from workflows.gitops.objects import Object
 
 _MAX_QUOTED_CHARS = 40  # of a `rollout.after`: a timestamp fits, but the field may hold any text
-IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
+_IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
 
 _MACHINE_SPEC_PATH = ("spec", "template", "spec")
@@ -92,7 +92,7 @@ def _rollout_after_effects(new: Object, old: Object) -> Iterator[EditConsequence
     rollout_time = parse_timestamp(value)
     if rollout_time and rollout_time == parse_timestamp(old_value):  # the same time, written differently
         return
-    if rollout_time and abs(rollout_time - datetime.fromtimestamp(time(), UTC)) <= IMMEDIATE_ROLLOUT_WINDOW:
+    if rollout_time and abs(rollout_time - datetime.fromtimestamp(time(), UTC)) <= _IMMEDIATE_ROLLOUT_WINDOW:
         yield EditConsequence(Effect.REPLACES, path, f"{short_field_name(path)} {old_value or 'absent'} → {value}")
     else:
         quoted = value[:_MAX_QUOTED_CHARS]

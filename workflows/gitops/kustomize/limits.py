@@ -18,7 +18,7 @@ UNSUPPORTED_KEYS = ("vars", "transformers")  # these may change any field of any
 HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")
 """The kustomization keys that add objects from Helm charts, whose manifests are not in the repository's files."""
 
-KEY_BY_CONFIG_SECTION = {
+_KEY_BY_CONFIG_SECTION = {
     "namePrefix": "namePrefix",
     "nameSuffix": "nameSuffix",
     "namespace": "namespace",
@@ -33,7 +33,7 @@ KEY_BY_CONFIG_SECTION = {
 For example, a `namePrefix` section makes `namePrefix` change more fields. The sections for images and variable
 references are omitted, because they cannot change a machine's fields.
 """
-RENAMING_KEYS = ("namePrefix", "nameSuffix")
+_RENAMING_KEYS = ("namePrefix", "nameSuffix")
 """The keys that rename objects. If kustomize's `nameReference` is configured, references are renamed too."""
 
 
@@ -153,9 +153,9 @@ def find_customized_keys(sources: DocumentCache, folder: str, kustomization: Yam
         if base_kustomization is None:
             continue
         sections = _configured_sections(sources, base, base_kustomization)
-        keys.update(KEY_BY_CONFIG_SECTION[section] for section in sections if section in KEY_BY_CONFIG_SECTION)
+        keys.update(_KEY_BY_CONFIG_SECTION[section] for section in sections if section in _KEY_BY_CONFIG_SECTION)
         if "nameReference" in sections or base_kustomization.items("crds"):  # `crds` can declare references too
-            keys.update(RENAMING_KEYS)
+            keys.update(_RENAMING_KEYS)
 
     if "labels" in keys:
         keys.add("commonLabels")

@@ -25,9 +25,9 @@ from workflows.gitops.repository.files import UnreadableFile
 from workflows.yamls.located import YamlNode
 
 MAX_COPY_CHARS = 64 * 2**20
-OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
+_OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")
 """The kustomization keys that are not copied. They run programs, or do not affect an object's spec."""
-BUILTIN_TRANSFORMERS = frozenset(
+_BUILTIN_TRANSFORMERS = frozenset(
     {
         "AnnotationsTransformer",
         "ImageTagTransformer",
@@ -119,7 +119,7 @@ class _KustomizationRewriter:
             if not is_inline(entry):
                 self._read_text(self._resolve_path(entry))
 
-        copied = {key: node for key, node in content.entries().items() if key not in (*OMITTED_KEYS, "generators")}
+        copied = {key: node for key, node in content.entries().items() if key not in (*_OMITTED_KEYS, "generators")}
         return _rewrite_mapping(
             YamlNode(copied, content.place),
             plain_keys="apiVersion kind namePrefix nameSuffix namespace commonLabels commonAnnotations labels "
@@ -199,7 +199,7 @@ class _KustomizationRewriter:
         return self._store("\n---\n".join(texts))
 
     def _rewrite_transformer(self, config: YamlNode) -> dict[str, object]:
-        if config.text("apiVersion") != "builtin" or config.text("kind") not in BUILTIN_TRANSFORMERS:
+        if config.text("apiVersion") != "builtin" or config.text("kind") not in _BUILTIN_TRANSFORMERS:
             raise CopyError(f"the transformer {config.text('kind')} is not run")
         return _rewrite_mapping(
             config,

@@ -20,8 +20,8 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.yamls.located import SourceLocation, YamlNode
 
-REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
-MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
+_REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
+_MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
 _SEPARATOR_WITH_CONTENT = re.compile(r"^---[ \t]+[^#\s]", re.MULTILINE)
 
 
@@ -53,7 +53,7 @@ class KustomizationReader:
 
     def read_resource(self, folder: str, path: str, entry: YamlNode, build: Build) -> list[Object] | None:
         """Return the objects in a resource file: an empty list if it may not be loaded, and None if it is missing."""
-        if path.endswith(MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
+        if path.endswith(_MANIFEST_SUFFIXES) and not self.check_load_allowed(folder, path, entry, build):
             return []
         documents = self.document_cache.read_documents(path)
         if documents is None:
@@ -158,7 +158,7 @@ def _is_bare_patch_entry(entry: YamlNode) -> bool:
 
 
 def is_remote(entry: str) -> bool:
-    return "://" in entry or "?ref=" in entry or entry.startswith(REMOTE_PREFIXES)
+    return "://" in entry or "?ref=" in entry or entry.startswith(_REMOTE_PREFIXES)
 
 
 def _report_if_url(file: str, entry: YamlNode, build: Build, severity: Severity) -> bool:

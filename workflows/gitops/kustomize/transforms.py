@@ -16,10 +16,10 @@ from workflows.gitops.kustomize.selectors import CLUSTER_SCOPED_KINDS, effective
 from workflows.gitops.objects import Object
 from workflows.yamls.located import YamlNode
 
-CLUSTER_SCOPED_CUSTOM_KINDS = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
+_CLUSTER_SCOPED_CUSTOM_KINDS = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
 """Cluster-scoped custom resources. The API server drops the namespace that kustomize sets on them."""
 NEVER_RENAMED_KINDS = frozenset(("CustomResourceDefinition", "APIService", "Namespace"))
-SCALABLE_KINDS = frozenset(("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"))
+_SCALABLE_KINDS = frozenset(("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"))
 """The kinds that a kustomization's `replicas:` can scale."""
 
 
@@ -51,7 +51,7 @@ def set_namespace(resources: list[Object], namespace: YamlNode) -> tuple[list[Ob
         else:
             updated.append(resource.with_root(_with_metadata(resource, "namespace", namespace)))
             had_other_namespace = resource.namespace not in ("", str(namespace.value))
-            if had_other_namespace and resource.kind not in CLUSTER_SCOPED_CUSTOM_KINDS:
+            if had_other_namespace and resource.kind not in _CLUSTER_SCOPED_CUSTOM_KINDS:
                 overrides.append(NamespaceOverride(resource, namespace))
     return require_unique(updated), overrides
 
@@ -75,13 +75,13 @@ def set_replicas(resources: list[Object], replica: YamlNode) -> list[Object]:
     updated = []
     has_match = False
     for resource in resources:
-        if resource.kind in SCALABLE_KINDS and _has_current_or_former_name(resource, name):
+        if resource.kind in _SCALABLE_KINDS and _has_current_or_former_name(resource, name):
             resource = _with_replicas(resource, count)
             has_match = True
         updated.append(resource)
     if not has_match:
         raise MissingTarget(
-            f"`replicas` of {name!r} fits none of {', '.join(sorted(SCALABLE_KINDS))}; patch other kinds"
+            f"`replicas` of {name!r} fits none of {', '.join(sorted(_SCALABLE_KINDS))}; patch other kinds"
         )
     return updated
 

@@ -16,7 +16,7 @@ from workflows.gitops.rules import config_file, spelling
 from workflows.gitops.rules.rule_sets import FILE_RULES, OBJECT_RULES
 from workflows.gitops.tree import Tree
 
-MACHINE_RULES = (*rolling.ROLLOUT_RULES, spelling.check_spelling, config_file.check_cluster_names)
+_MACHINE_RULES = (*rolling.ROLLOUT_RULES, spelling.check_spelling, config_file.check_cluster_names)
 """The rules whose new warnings are reported. For all other rules, only new errors are."""
 
 
@@ -36,7 +36,7 @@ def find_new_findings(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
     current_files = {*after.paths, *after.used_files}
 
     for rule in (*OBJECT_RULES, *FILE_RULES):
-        findings = [finding for finding in rule(after) if finding.severity is Severity.ERROR or rule in MACHINE_RULES]
+        findings = [finding for finding in rule(after) if finding.severity is Severity.ERROR or rule in _MACHINE_RULES]
         if not findings:
             continue
 

@@ -14,7 +14,7 @@ from workflows.gitops.repository.files import decode_text, is_hidden, is_source_
 from workflows.gitops.repository.git import SUBMODULE_MODE, SYMLINK_MODE, CommitUnavailable, Repository, TreeEntry
 from workflows.terminal import shell
 
-MAX_SYMLINK_DEPTH = 8
+_MAX_SYMLINK_DEPTH = 8
 
 
 class _CommittedFile(NamedTuple):
@@ -184,7 +184,7 @@ class Commit:
 
     def _resolve_links(self, name: str) -> str:
         """Resolve symlinks within the commit and return the target's name."""
-        for _ in range(MAX_SYMLINK_DEPTH):
+        for _ in range(_MAX_SYMLINK_DEPTH):
             if name not in self._files or self._files[name].entry.mode != SYMLINK_MODE:
                 break
             link_text = os.fsdecode(self._read_bytes(name))

@@ -14,8 +14,8 @@ from workflows.manifests.kustomize import FILE_NAMES
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 
-MANIFEST_KEYS = ("apiVersion", "kind", "metadata")
-TEMPLATE_PLACEHOLDER = re.compile(r"\{\{|\{%|\$\{|@\w+@")
+_MANIFEST_KEYS = ("apiVersion", "kind", "metadata")
+_TEMPLATE_PLACEHOLDER = re.compile(r"\{\{|\{%|\$\{|@\w+@")
 """Matches a template placeholder of Jinja, Go, clusterctl or make, which is replaced before the file is applied."""
 
 
@@ -84,7 +84,7 @@ class DocumentCache:
             text = self.file_reader.read_text(path) or ""
         except UnreadableFile:
             return True
-        return all(key in text for key in MANIFEST_KEYS)
+        return all(key in text for key in _MANIFEST_KEYS)
 
     def parse_inline(self, scalar: YamlNode) -> list[YamlNode]:
         """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
@@ -155,7 +155,7 @@ class DocumentCache:
             line_index = error.place.line - line_offset - 1
             failing_line = "".join(text.split("\n")[line_index : line_index + 1])  # empty if past the end
             # A template may become valid YAML once its placeholders are filled.
-            is_template = TEMPLATE_PLACEHOLDER.search(failing_line) is not None
+            is_template = _TEMPLATE_PLACEHOLDER.search(failing_line) is not None
             severity = Severity.WARNING if is_template else Severity.ERROR
             return documents, ParseFailure(error.place, f"is not YAML: {error}", severity)
         except RecursionError:

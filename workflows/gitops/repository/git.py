@@ -23,12 +23,17 @@ from workflows.terminal import shell
 
 SYMLINK_MODE = "120000"
 SUBMODULE_MODE = "160000"
-GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
+_GIT_HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_INDEX_FILE", "GIT_PREFIX")
 """The variables that git sets for a hook. They are removed, since in another folder they name the wrong repository."""
-OFFLINE_ENVIRONMENT = {"GIT_ALLOW_PROTOCOL": "none", "GIT_NO_LAZY_FETCH": "1", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
+_OFFLINE_ENVIRONMENT = {
+    "GIT_ALLOW_PROTOCOL": "none",
+    "GIT_NO_LAZY_FETCH": "1",
+    "GIT_OPTIONAL_LOCKS": "0",
+    "LC_ALL": "C",
+}
 """Keeps git from fetching and from taking optional locks, and keeps its messages in English for parsing."""
-ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")  # the first bytes of files encrypted by git-crypt and transcrypt
-SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
+_ENCRYPTED_PREFIXES = (b"\0GITCRYPT", b"U2FsdGVkX1")  # the first bytes of files encrypted by git-crypt and transcrypt
+_SAFETY_OPTIONS = ("-c", "core.fsmonitor=false", "-c", "core.hooksPath=/dev/null")
 """Options that stop git from running the programs that a checkout configures."""
 _NO_FILTER = {"clean": "", "process": "", "required": "false"}  # the settings that turn one filter driver off
 _CONFIG_ADVICE = re.compile(rb"^\s+(git config .*)$", re.MULTILINE)
@@ -141,7 +146,7 @@ class Repository:
             return False
         if not blob_id:  # not staged, so nothing shows that it would be encrypted
             return True
-        return not self.read_blob(blob_id).startswith(ENCRYPTED_PREFIXES)
+        return not self.read_blob(blob_id).startswith(_ENCRYPTED_PREFIXES)
 
     @cached_property
     def _staged_blob_ids(self) -> dict[str, str]:
@@ -204,7 +209,7 @@ class Repository:
     def _cat_file_pipes(self) -> tuple[IO[bytes], IO[bytes]]:
         """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
         if self._cat_file_process is None:
-            command = ("git", "-C", self.root_path, *SAFETY_OPTIONS, "cat-file", "--batch")
+            command = ("git", "-C", self.root_path, *_SAFETY_OPTIONS, "cat-file", "--batch")
             self._cat_file_process = subprocess.Popen(  # noqa: S603
                 command,
                 stdin=subprocess.PIPE,
@@ -266,7 +271,7 @@ def _run_git(
     folder: str, *arguments: str, settings: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
     """Run git and return the completed process. Raises CommitUnavailable if git is not installed."""
-    command = ("git", "-C", folder, *SAFETY_OPTIONS, *arguments)
+    command = ("git", "-C", folder, *_SAFETY_OPTIONS, *arguments)
     try:
         return subprocess.run(command, capture_output=True, check=False, env=_environment(settings or {}))  # noqa: S603
     except FileNotFoundError as error:
@@ -278,8 +283,8 @@ def _environment(settings: Mapping[str, str]) -> dict[str, str]:
 
     The settings are passed as variables because these can hold any git config key name.
     """
-    environment = {key: value for key, value in os.environ.items() if key not in GIT_HOOK_VARIABLES}
-    environment |= OFFLINE_ENVIRONMENT
+    environment = {key: value for key, value in os.environ.items() if key not in _GIT_HOOK_VARIABLES}
+    environment |= _OFFLINE_ENVIRONMENT
 
     inherited_count = int(environment.get("GIT_CONFIG_COUNT") or 0)
     for number, (name, value) in enumerate(settings.items(), start=inherited_count):

@@ -7,10 +7,10 @@ from workflows.yamls.located import SourceLocation, YamlNode
 
 # The names of the basic types, as error messages print them.
 TEXT = "text"
-BOOLEAN = "true or false"
+_BOOLEAN = "true or false"
 NUMBER = "a whole number"
 ANY = "anything"
-TEXT_MAP = "a mapping of text to text"
+_TEXT_MAP = "a mapping of text to text"
 
 Shape = Any
 """The expected type of a value in a kustomization.yaml.
@@ -24,13 +24,13 @@ _PATCH = {
     "path": TEXT,
     "patch": TEXT,
     "target": _SELECTOR,
-    "options": {"allowNameChange": BOOLEAN, "allowKindChange": BOOLEAN},
+    "options": {"allowNameChange": _BOOLEAN, "allowKindChange": _BOOLEAN},
 }
 _GENERATOR_OPTIONS = {
-    "labels": TEXT_MAP,
-    "annotations": TEXT_MAP,
-    "disableNameSuffixHash": BOOLEAN,
-    "immutable": BOOLEAN,
+    "labels": _TEXT_MAP,
+    "annotations": _TEXT_MAP,
+    "disableNameSuffixHash": _BOOLEAN,
+    "immutable": _BOOLEAN,
 }
 _GENERATOR = {
     "namespace": TEXT,
@@ -43,19 +43,19 @@ _GENERATOR = {
     "options": _GENERATOR_OPTIONS,
 }
 _IMAGE = dict.fromkeys(("name", "newName", "tagSuffix", "newTag", "digest"), TEXT)
-_FIELD = {**_GROUP_VERSION_KIND, "path": TEXT, "create": BOOLEAN}
+_FIELD = {**_GROUP_VERSION_KIND, "path": TEXT, "create": _BOOLEAN}
 
 KUSTOMIZATION_SCHEMA: dict[str, Shape] = {
     "apiVersion": TEXT,
     "kind": TEXT,
-    "metadata": {"name": TEXT, "namespace": TEXT, "labels": TEXT_MAP, "annotations": TEXT_MAP},
-    "openapi": TEXT_MAP,
+    "metadata": {"name": TEXT, "namespace": TEXT, "labels": _TEXT_MAP, "annotations": _TEXT_MAP},
+    "openapi": _TEXT_MAP,
     "namePrefix": TEXT,
     "nameSuffix": TEXT,
     "namespace": TEXT,
-    "commonLabels": TEXT_MAP,
-    "commonAnnotations": TEXT_MAP,
-    "labels": [{"pairs": TEXT_MAP, "includeSelectors": BOOLEAN, "includeTemplates": BOOLEAN, "fields": [_FIELD]}],
+    "commonLabels": _TEXT_MAP,
+    "commonAnnotations": _TEXT_MAP,
+    "labels": [{"pairs": _TEXT_MAP, "includeSelectors": _BOOLEAN, "includeTemplates": _BOOLEAN, "fields": [_FIELD]}],
     "patchesStrategicMerge": [TEXT],
     "patchesJson6902": [_PATCH],
     "patches": [_PATCH],
@@ -149,11 +149,11 @@ def _check_mapping(node: YamlNode, shape: dict[str, Shape], key_path: str) -> It
 
 def _has_type(node: YamlNode, shape: str) -> bool:
     value = node.value
-    if shape == TEXT_MAP:
+    if shape == _TEXT_MAP:
         return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
     if shape == NUMBER:
         return isinstance(value, int) and not isinstance(value, bool)
-    if shape == BOOLEAN:
+    if shape == _BOOLEAN:
         return isinstance(value, bool)
     return isinstance(value, str)
 

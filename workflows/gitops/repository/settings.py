@@ -8,8 +8,8 @@ from workflows.gitops.repository.files import FileReader, UnreadableFile
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SETTINGS_FILE = ".capi-rollout-verify.yaml"
-EXAMPLE_PATHS = {"exclude": "samples", "unrelated": "apps"}
-KEYS = tuple(EXAMPLE_PATHS)
+_EXAMPLE_PATHS = {"exclude": "samples", "unrelated": "apps"}
+KEYS = tuple(_EXAMPLE_PATHS)
 
 
 class BadSettings(Exception):
@@ -43,6 +43,6 @@ def read_settings(files: FileReader, folder: str) -> VerifySettings:
             suggestion = did_you_mean(key, KEYS)
             raise BadSettings(f"{path}:{node.place.line}: {key} is unknown, expected {' or '.join(KEYS)}{suggestion}")
         if not node.items() or not all(isinstance(item.value, str) and item.value for item in node.items()):
-            raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLE_PATHS[key]}]")
+            raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{_EXAMPLE_PATHS[key]}]")
         paths[key] = tuple(item.text() for item in node.items())
     return VerifySettings(**paths)

@@ -13,9 +13,9 @@ from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
 from workflows.yamls.located import YamlNode
 
 EXPORT_COMMAND = "capi-rollout export"
-MUTEXES_PATH = ("spec", "synchronization", "mutexes")
-LEGACY_MUTEX_PATH = ("spec", "synchronization", "mutex")
-LEGACY_WORKER_EVENT = "md-upsert"  # the name that older EventSources give to the event of a MachineDeployment change
+_MUTEXES_PATH = ("spec", "synchronization", "mutexes")
+_LEGACY_MUTEX_PATH = ("spec", "synchronization", "mutex")
+_LEGACY_WORKER_EVENT = "md-upsert"  # the name that older EventSources give to the event of a MachineDeployment change
 _WORKER_TRIGGER_REASON = "only the control plane triggers runs; submit a run for a MachineDeployment change"
 CLUSTER_PARAMETERS = ("workflow.parameters.clusterNamespace", "workflow.parameters.clusterName}")
 """The texts that a mutex name must contain. The brace keeps `clusterName` from matching `clusterNamespace`."""
@@ -29,19 +29,19 @@ def check_mutex(tree: Tree) -> Iterator[VerifyFinding]:
 
 
 def _check_template_mutex(template: Object) -> Iterator[VerifyFinding]:
-    mutexes = template.root.items(*MUTEXES_PATH)
-    if template.root.at(*LEGACY_MUTEX_PATH):
+    mutexes = template.root.items(*_MUTEXES_PATH)
+    if template.root.at(*_LEGACY_MUTEX_PATH):
         text = "the lock is in `mutex`, which Argo Workflows 4 ignores, must be in `mutexes`"
-        yield make_error("lock", template, template.place(*LEGACY_MUTEX_PATH), text, next=EXPORT_COMMAND)
+        yield make_error("lock", template, template.place(*_LEGACY_MUTEX_PATH), text, next=EXPORT_COMMAND)
     elif not mutexes:
         text = "has no synchronization.mutexes, must have one: two runs could roll one cluster at the same time"
-        yield make_error("lock", template, template.place(*MUTEXES_PATH), text, next=EXPORT_COMMAND)
+        yield make_error("lock", template, template.place(*_MUTEXES_PATH), text, next=EXPORT_COMMAND)
     elif not any(_is_per_cluster(mutex) for mutex in mutexes):
         text = f"the lock's name is {mutexes[0].text('name')!r}, must hold clusterNamespace and clusterName of the run"
-        yield make_error("lock", template, template.place(*MUTEXES_PATH, 0, "name"), text, next=EXPORT_COMMAND)
+        yield make_error("lock", template, template.place(*_MUTEXES_PATH, 0, "name"), text, next=EXPORT_COMMAND)
     elif not any(mutex.text("namespace") for mutex in mutexes):
         text = "the lock has no namespace, should have: runs in two namespaces would not share it"
-        yield make_warning("lock", template, template.place(*MUTEXES_PATH, 0), text, next=EXPORT_COMMAND)
+        yield make_warning("lock", template, template.place(*_MUTEXES_PATH, 0), text, next=EXPORT_COMMAND)
 
 
 def _is_per_cluster(mutex: YamlNode) -> bool:
@@ -50,10 +50,10 @@ def _is_per_cluster(mutex: YamlNode) -> bool:
 
 def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
-    event_path = ("spec", "resource", LEGACY_WORKER_EVENT)
+    event_path = ("spec", "resource", _LEGACY_WORKER_EVENT)
     for _, manifest in tree.checked_objects:
         if manifest.is_kind(EVENT_SOURCE) and manifest.root.at(*event_path):
-            text = f"has the event {LEGACY_WORKER_EVENT}, must not: {_WORKER_TRIGGER_REASON}"
+            text = f"has the event {_LEGACY_WORKER_EVENT}, must not: {_WORKER_TRIGGER_REASON}"
             yield make_error("md-upsert", manifest, manifest.place(*event_path), text, next=EXPORT_COMMAND)
 
     for applier, manifest in tree.checked_objects:
@@ -64,7 +64,7 @@ def check_worker_triggers(tree: Tree) -> Iterator[VerifyFinding]:
 def _check_sensor(tree: Tree, applier: Applier, sensor: Object) -> Iterator[VerifyFinding]:
     for dependency in sensor.root.items("spec", "dependencies"):
         event_name = dependency.text("eventName")
-        if event_name == LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
+        if event_name == _LEGACY_WORKER_EVENT or _watches_workers(tree, applier, dependency):
             text = f"depends on the event {event_name}, must not: {_WORKER_TRIGGER_REASON}"
             yield make_error("md-upsert", sensor, dependency.place, text, next=EXPORT_COMMAND)
 

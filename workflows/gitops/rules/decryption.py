@@ -20,11 +20,11 @@ from workflows.gitops.tree import BUILD_OPTIONS_KEY, Tree
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.terminal import shell
 
-USE_SOPS_HINT = "its Kustomization must have decryption.provider: sops"
-USE_KSOPS_HINT = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops generator instead"
+_USE_SOPS_HINT = "its Kustomization must have decryption.provider: sops"
+_USE_KSOPS_HINT = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops generator instead"
 
-PLUGIN_FLAGS = ("--enable-alpha-plugins", "--enable-exec")
-MISSING_FLAGS_EFFECT = "without them kustomize leaves the Secrets out, and `kubectl kustomize` still exits with code 0"
+_PLUGIN_FLAGS = ("--enable-alpha-plugins", "--enable-exec")
+_MISSING_FLAGS_EFFECT = "without them kustomize leaves the Secrets out, and `kubectl kustomize` still exits with code 0"
 
 
 def check_decryption(tree: Tree) -> Iterator[VerifyFinding]:
@@ -87,7 +87,7 @@ def _check_secret_generators(tree: Tree, applier: Applier, skipped_folders: set[
         for node, file in list_generator_files(entry):
             text = tree.document_cache.read_text(file)
             if text and is_encrypted(text):
-                remedy = USE_SOPS_HINT if applier.flux_manifest else USE_KSOPS_HINT
+                remedy = _USE_SOPS_HINT if applier.flux_manifest else _USE_KSOPS_HINT
                 message = f"{node.value} is included without being decrypted: {remedy}"
                 # The repository does not show what applies a plain folder. It may be Flux, with decryption.
                 make_finding = make_error if applier.manifest else make_warning
@@ -145,17 +145,17 @@ def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> I
 
 def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[VerifyFinding]:
     """Check that each Argo CD instance that may build the generator runs kustomize with plugins enabled."""
-    flags = " ".join(PLUGIN_FLAGS)
+    flags = " ".join(_PLUGIN_FLAGS)
     command = f"kustomize build {flags} {shell.quote_path(folder)} | grep -A3 'kind: Secret'"
     for argo_cd in tree.argo_cd_instances.find_instances(applier, generator):
         options = tree.argo_cd_instances.find_setting_definitions(argo_cd, BUILD_OPTIONS_KEY)
         if not options:
             text = (
                 f"Argo CD must build with {flags}, and no {BUILD_OPTIONS_KEY} is in this tree to see it: "
-                f"{MISSING_FLAGS_EFFECT}"
+                f"{_MISSING_FLAGS_EFFECT}"
             )
             yield make_warning("secret-build", generator, generator.root.place, text, next=command)
-        elif not all(flag in str(options[0].value).split() for flag in PLUGIN_FLAGS):
+        elif not all(flag in str(options[0].value).split() for flag in _PLUGIN_FLAGS):
             actual = options[0].value
-            text = f"{BUILD_OPTIONS_KEY} is {actual!r}, must hold {flags}, for {generator}: {MISSING_FLAGS_EFFECT}"
+            text = f"{BUILD_OPTIONS_KEY} is {actual!r}, must hold {flags}, for {generator}: {_MISSING_FLAGS_EFFECT}"
             yield make_error("secret-build", ARGO_CD_CONFIG_MAP, options[0].place, text, next=command)

@@ -11,8 +11,10 @@ from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
 
-MIN_STARTUP_TIMEOUT = timedelta(minutes=20)  # a slow server takes 20 to 30 minutes to be wiped, installed and restarted
-STARTUP_TIMEOUT_PATHS = {
+_MIN_STARTUP_TIMEOUT = timedelta(
+    minutes=20
+)  # a slow server takes 20 to 30 minutes to be wiped, installed and restarted
+_STARTUP_TIMEOUT_PATHS = {
     "v1beta2": ("spec", "checks", "nodeStartupTimeoutSeconds"),
     "v1beta1": ("spec", "nodeStartupTimeout"),
 }
@@ -29,18 +31,18 @@ def check_startup_timeouts(tree: Tree) -> Iterator[VerifyFinding]:
 
 
 def _check_timeout(item: Object) -> Iterator[VerifyFinding]:
-    if item.version not in STARTUP_TIMEOUT_PATHS:
+    if item.version not in _STARTUP_TIMEOUT_PATHS:
         return
-    field = STARTUP_TIMEOUT_PATHS[item.version]
+    field = _STARTUP_TIMEOUT_PATHS[item.version]
     try:
         timeout = parse_health_check(item.plain_data, item.version).startup_timeout
     except Malformed as error:
         yield make_error("malformed", item, item.place(*error.field_path), error.problem)
         return
 
-    if timeout is not None and timeout < MIN_STARTUP_TIMEOUT:
+    if timeout is not None and timeout < _MIN_STARTUP_TIMEOUT:
         verb = "is" if item.root.at(*field) else "is absent, which means"
-        expectation = f"should be {_format_minutes(MIN_STARTUP_TIMEOUT)} or more, or 0"
+        expectation = f"should be {_format_minutes(_MIN_STARTUP_TIMEOUT)} or more, or 0"
         consequence = "a machine that is still booting is deleted, and so is its replacement"
         text = f"{field[-1]} {verb} {_format_minutes(timeout)} min, {expectation}: {consequence}"
         yield make_warning("health-check", item, item.place(*field), text)

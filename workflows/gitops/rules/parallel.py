@@ -30,7 +30,7 @@ _SEPARATE_PATCHES_HINT = (
     "give each pool a patch or a value of its own first, or use enforce mode, which takes them in turn"
 )
 
-CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"
+_CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
 
 class _ClusterKey(NamedTuple):
@@ -179,7 +179,7 @@ def _find_rollout_causes(
         yield domain.place
 
     # Cluster API itself upgrades one pool at a time, so a new version counts only if the Cluster allows more.
-    concurrency = after.cluster.annotation_node(CONCURRENCY_ANNOTATION)
+    concurrency = after.cluster.annotation_node(_CONCURRENCY_ANNOTATION)
     upgrades_in_parallel = concurrency is not None and concurrency.value != "1"
     if upgrades_in_parallel and after.version_node.value != before.version_node.value:
         yield after.version_node.place

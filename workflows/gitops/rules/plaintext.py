@@ -37,22 +37,22 @@ from workflows.terminal import shell
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
-SOPS_DATA_ONLY_FLAG = "--encrypted-regex '^(data|stringData)$'"
+_SOPS_DATA_ONLY_FLAG = "--encrypted-regex '^(data|stringData)$'"
 """The sops flag that encrypts only a Secret's data. With kind and name encrypted too, the file cannot be applied."""
 
 _PLAINTEXT_MESSAGE = "unencrypted in git; encrypt it, and rotate any credential in it"
 
-SECRET_KIND_LINE = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
-TEMPLATE_COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
-CONTROL_LINE = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
+_SECRET_KIND_LINE = re.compile(r"""^kind: *["']?Secret\b""", re.MULTILINE)
+_TEMPLATE_COMMENT = re.compile(r"\{\{-? ?/\*.*?(\*/ ?-?\}\}|\Z)", re.DOTALL)
+_CONTROL_LINE = re.compile(r"^\{\{.*|^ *\{\{-? *(if|else|end|range|with|\$\w+ *:?=)(?!\w).*", re.MULTILINE)
 """Matches the Helm template lines to ignore.
 
 A statement such as `if` or `end` is ignored because it prints nothing. A line that starts with `{{` is ignored because
 its indentation is known only after rendering.
 """
-STRING_CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
+_STRING_CONSTANT = re.compile(r'\{\{-? *("[^"\n]*")( *\| *(b64enc|quote))* *-?\}\}')
 """Matches an action that only prints a string, such as `{{ "hunter2" | b64enc }}`."""
-MAPPING_ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
+_MAPPING_ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
 """Matches a line together with all lines indented below it."""
 
 
@@ -128,7 +128,7 @@ def _encrypt_command(secret: Object, place: SourceLocation) -> str:
     file = shell.quote_path(secret.file_path)
     if secret.root.at("sops"):
         return f"${{EDITOR:-vi}} +{place.line} {file} && sops {file}"
-    return f"sops --encrypt {SOPS_DATA_ONLY_FLAG} --in-place {file}"
+    return f"sops --encrypt {_SOPS_DATA_ONLY_FLAG} --in-place {file}"
 
 
 def _check_generator(
@@ -197,13 +197,13 @@ def find_literal_secrets(template: str, path: str) -> Iterator[Object]:
     """
     text = template.replace("\r\n", "\n")
     # A comment is replaced by its line breaks, so that the line numbers stay correct.
-    text = TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), text)
-    text = CONTROL_LINE.sub("", text)
-    text = STRING_CONSTANT.sub(r"\1", text)
+    text = _TEMPLATE_COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), text)
+    text = _CONTROL_LINE.sub("", text)
+    text = _STRING_CONSTANT.sub(r"\1", text)
 
     line_offset = 0
     for document in re.split(r"^---.*", text, flags=re.MULTILINE):
-        if SECRET_KIND_LINE.search(document):
+        if _SECRET_KIND_LINE.search(document):
             yield from objects_in(_literal_fields(f"{document}\n", path, line_offset))
         line_offset += document.count("\n")
 
@@ -214,7 +214,7 @@ def _literal_fields(text: str, path: str, line_offset: int) -> YamlNode:
     Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
     fields: dict[str, YamlNode] = {}
-    for entry in MAPPING_ENTRY.finditer(text):
+    for entry in _MAPPING_ENTRY.finditer(text):
         line = line_offset + text.count("\n", 0, entry.start())
         first_line, _, nested_lines = entry[0].partition("\n")
         key = first_line.partition(" #")[0].strip()

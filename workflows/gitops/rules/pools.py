@@ -23,7 +23,7 @@ from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import is_gated
 from workflows.gitops.tree import Tree
 
-ON_DELETE_WARNING = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
+_ON_DELETE_WARNING = "rollout strategy is OnDelete: runs skip it, and its machines stay outdated until you delete them"
 
 
 def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
@@ -68,7 +68,7 @@ def _pool_findings(tree: Tree, applier: Applier, manifest: Object, pool: Object)
 
         is_worker_strategy = problem.rule == "strategy" and pool.is_kind(MACHINE_DEPLOYMENT)
         if is_worker_strategy and is_gated(tree, applier, manifest) and parse_pool(pool).strategy.type == "OnDelete":
-            yield replace(problem, severity=Severity.WARNING, description=ON_DELETE_WARNING)
+            yield replace(problem, severity=Severity.WARNING, description=_ON_DELETE_WARNING)
         else:
             yield problem
 

@@ -25,20 +25,20 @@ from workflows.gitops.rules.spelling import check_moved_fields
 from workflows.gitops.tree import Tree
 from workflows.yamls.located import SourceLocation
 
-IMMUTABLE_TEMPLATE_KINDS = {
+_IMMUTABLE_TEMPLATE_KINDS = {
     *(adapter.template for adapter in ADAPTERS),
     *(adapter.bootstrap_template for adapter in ADAPTERS if adapter.immutable_bootstrap),
 }
-TEMPLATE_METADATA_PATH = "spec.template.metadata"
+_TEMPLATE_METADATA_PATH = "spec.template.metadata"
 """The field path that may change in any Cluster API template.
 
 Cluster API's provider contract makes only `spec.template.spec` immutable.
 """
-METAL3_DATA_TEMPLATE = "Metal3DataTemplate"
+_METAL3_DATA_TEMPLATE = "Metal3DataTemplate"
 """The Metal3 template for a machine's data. Its webhook rejects changes to metaData and networkData."""
-MUTABLE_FIELDS = {
+_MUTABLE_FIELDS = {
     "Metal3MachineTemplate": ("spec.nodeReuse", "spec.template.spec.automatedCleaningMode"),
-    METAL3_DATA_TEMPLATE: ("spec.clusterName", "spec.templateReference"),
+    _METAL3_DATA_TEMPLATE: ("spec.clusterName", "spec.templateReference"),
 }
 """The fields of an infrastructure template that may be edited without creating a new template, by kind.
 
@@ -46,10 +46,10 @@ Metadata may always be edited. Metal3 applies edits of `automatedCleaningMode` a
 without a spare machine) to existing machines.
 """
 
-ALLOW_TOPOLOGY_ANNOTATION = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
+_ALLOW_TOPOLOGY_ANNOTATION = "unsafe.topology.cluster.x-k8s.io/disable-update-class-name-check"
 """The annotation that allows adding a topology to an existing Cluster."""
-SELECTOR_PATH = ("spec", "selector", "matchLabels")
-MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
+_SELECTOR_PATH = ("spec", "selector", "matchLabels")
+_MACHINE_LABELS_PATH = ("spec", "template", "metadata", "labels")
 
 
 def check_template_edits(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
@@ -92,15 +92,15 @@ def _explain_rejection(template: Object, old: Object, path: FieldPath, since: st
 
 
 def is_immutable(item: Object) -> bool:
-    if any(item.is_kind(kind) for kind in IMMUTABLE_TEMPLATE_KINDS):
+    if any(item.is_kind(kind) for kind in _IMMUTABLE_TEMPLATE_KINDS):
         return True
-    return item.is_machine_template or item.kind == METAL3_DATA_TEMPLATE
+    return item.is_machine_template or item.kind == _METAL3_DATA_TEMPLATE
 
 
 def find_forbidden_edits(template: Object, old: Object) -> list[FieldPath]:
     if not is_immutable(template):
         return []
-    mutable_prefixes = (TEMPLATE_METADATA_PATH, *MUTABLE_FIELDS.get(template.kind, ()))
+    mutable_prefixes = (_TEMPLATE_METADATA_PATH, *_MUTABLE_FIELDS.get(template.kind, ()))
     edited_paths = find_template_edits(template, old)
     return [path for path in edited_paths if not format_field_path(path).startswith(mutable_prefixes)]
 
@@ -155,7 +155,7 @@ class ImmutableField:
     only_removal_is_rejected: bool = False  # whether the field's value may change, so that only its removal is rejected
 
 
-IMMUTABLE_FIELDS = (
+_IMMUTABLE_FIELDS = (
     ImmutableField(MACHINE_DEPLOYMENT, ("spec", "clusterName")),
     ImmutableField(MACHINE_HEALTH_CHECK, ("spec", "clusterName")),
     ImmutableField(CLUSTER, ("spec", "controlPlaneRef"), only_removal_is_rejected=True),
@@ -180,7 +180,7 @@ def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[Ver
 
 
 def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
-    for field in IMMUTABLE_FIELDS:
+    for field in _IMMUTABLE_FIELDS:
         if not new.is_kind(field.kind):
             continue
         if field.api_version and field.api_version != new.version:
@@ -202,7 +202,7 @@ def _added_topology(new: Object, old: Object, since: str) -> Iterator[tuple[Sour
     """Yield a location and message if an existing Cluster gets a topology without the annotation that allows it."""
     topology = new.root.at("spec", "topology")
     was_classless_cluster = new.is_kind(CLUSTER) and not old.root.at("spec", "topology")
-    if topology and was_classless_cluster and not new.annotation_node(ALLOW_TOPOLOGY_ANNOTATION):
+    if topology and was_classless_cluster and not new.annotation_node(_ALLOW_TOPOLOGY_ANNOTATION):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
         yield topology.place, text
 
@@ -237,10 +237,10 @@ def _orphaning_selectors(new: Object, old: Object) -> Iterator[tuple[SourceLocat
         return
 
     machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
-    for source in (old.root.entries(*MACHINE_LABELS_PATH), old.root.entries(*SELECTOR_PATH)):
+    for source in (old.root.entries(*_MACHINE_LABELS_PATH), old.root.entries(*_SELECTOR_PATH)):
         machine_labels |= {key: str(node.value) for key, node in source.items()}
 
-    for key, node in new.root.entries(*SELECTOR_PATH).items():
+    for key, node in new.root.entries(*_SELECTOR_PATH).items():
         if machine_labels.get(key) != str(node.value):
             text = (
                 f"spec.selector asks for {key}, which its machines do not have, must not: "

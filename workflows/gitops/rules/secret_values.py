@@ -11,7 +11,7 @@ from workflows.gitops.objects import Object, objects_in
 from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.reading import InvalidYaml, parse_documents
 
-SECRET_PLACEHOLDER = re.compile(
+_SECRET_PLACEHOLDER = re.compile(
     r"\$\{\w+(:?[=-][^}]*)?\}"  # ${NAME} or ${NAME:=default}
     r"|\$\(\w+\)"  # $(NAME)
     r"|<[^>]*>"  # <path:to/secret>
@@ -20,12 +20,12 @@ SECRET_PLACEHOLDER = re.compile(
     re.DOTALL,
 )
 """Matches placeholders that Flux, Argo CD's vault plugin, a template, vals, bank-vaults or 1Password fills in."""
-ENCRYPTED_VALUE = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
+_ENCRYPTED_VALUE = re.compile(r"ENC\[|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)-----|\$ANSIBLE_VAULT;")
 """Matches the start of a value that sops, age, PGP or Ansible Vault has encrypted."""
 _PUBLIC_PEM_BLOCK = r"-----BEGIN (CERTIFICATE|PUBLIC KEY)-----[\w+/=\s]+-----END (CERTIFICATE|PUBLIC KEY)-----\s*"
 _SSH_PUBLIC_KEY = r"(\S+ )?(ssh|ecdsa|sk)-\S+ AAAA[\w+/=]++(?> [^\n]*|)\s*+"
 """A line such as `[host] ssh-ed25519 AAAA... [comment]`. The possessive and atomic parts prevent backtracking."""
-PUBLIC_KEY_MATERIAL = re.compile(rf"\s*({_PUBLIC_PEM_BLOCK})+|({_SSH_PUBLIC_KEY})+")
+_PUBLIC_KEY_MATERIAL = re.compile(rf"\s*({_PUBLIC_PEM_BLOCK})+|({_SSH_PUBLIC_KEY})+")
 """Matches certificates and public keys, which are not secret."""
 ARGO_CD_SECRET_LABEL = "argocd.argoproj.io/secret-type"  # noqa: S105 - a name
 ARGO_CD_HARMLESS_KEYS = frozenset(
@@ -36,10 +36,12 @@ ARGO_CD_HARMLESS_KEYS = frozenset(
     }
 )
 """Keys of an Argo CD repository or cluster Secret that are not sensitive."""
-TLS_ONLY_CONFIG = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*')
+_TLS_ONLY_CONFIG = re.compile(
+    r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caData|serverName)"\s*:\s*"[^"]*")*'
+)
 """Matches the `config` of an Argo CD cluster Secret that has only TLS trust settings and no credentials."""
-URL_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
-ENV_LINE = re.compile(r"([\w.-]+)=(.*)")  # a KEY=value line of an environment file
+_URL_PASSWORD = re.compile(r"://[^/@\s]*:[^/@\s]+@")
+_ENV_LINE = re.compile(r"([\w.-]+)=(.*)")  # a KEY=value line of an environment file
 RESOURCE_SET_TYPE = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
 NO_KEY = ""  # the key of a value that has none, such as the whole content of a file
@@ -114,14 +116,14 @@ def is_secret(key: str, text: str, argo_cd_type: str) -> bool:
 def _is_argo_cd_credential(key: str, text: str) -> bool:
     """Tell credentials from the ordinary settings that Argo CD keeps in the same Secret."""
     if key == "config":
-        return not TLS_ONLY_CONFIG.fullmatch(text)
-    return key not in ARGO_CD_HARMLESS_KEYS or bool(URL_PASSWORD.search(text))
+        return not _TLS_ONLY_CONFIG.fullmatch(text)
+    return key not in ARGO_CD_HARMLESS_KEYS or bool(_URL_PASSWORD.search(text))
 
 
 def _is_safe_to_commit(text: str) -> bool:
-    if not text.strip() or SECRET_PLACEHOLDER.fullmatch(text.strip()):
+    if not text.strip() or _SECRET_PLACEHOLDER.fullmatch(text.strip()):
         return True
-    return bool(ENCRYPTED_VALUE.match(text) or PUBLIC_KEY_MATERIAL.fullmatch(text))
+    return bool(_ENCRYPTED_VALUE.match(text) or _PUBLIC_KEY_MATERIAL.fullmatch(text))
 
 
 def _decode_base64(text: str) -> str:
@@ -147,7 +149,7 @@ def parse_env_file(text: str) -> Iterator[tuple[str, str]]:
     for line in map(str.strip, text.splitlines()):
         if line.startswith(("#", "sops_")):  # a comment, or the metadata that sops adds
             continue
-        if assignment := ENV_LINE.fullmatch(line):
+        if assignment := _ENV_LINE.fullmatch(line):
             yield assignment[1], assignment[2]
         else:
             yield NO_KEY, line

@@ -12,15 +12,15 @@ from workflows.gitops.findings import VerifyFinding, make_error
 from workflows.gitops.objects import CHECKED_KINDS, Object
 from workflows.gitops.tree import Tree
 
-KINDS_BY_NAME = {kind.name: kind for kind in CHECKED_KINDS}
-TYPO_SIMILARITY = 0.87
+_KINDS_BY_NAME = {kind.name: kind for kind in CHECKED_KINDS}
+_TYPO_SIMILARITY = 0.87
 """The similarity above which an API group counts as a typo: a letter or two.
 
 Other projects have kinds with the same names, but in less similar groups.
 """
 _MAX_TYPO_EDITS = 2
 _MAX_COMPARED_CHARACTERS = 64  # of a kind's name, because comparing very long texts is slow
-KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
+_KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
 
 
@@ -34,9 +34,9 @@ def check_spelling(tree: Tree) -> Iterator[VerifyFinding]:
 
 def _check_unrecognized_kind(manifest: Object) -> Iterator[VerifyFinding]:
     """Yield an error if only a typo in its apiVersion or kind keeps an object from being checked."""
-    kind = KINDS_BY_NAME.get(manifest.kind)
+    kind = _KINDS_BY_NAME.get(manifest.kind)
     api_version = manifest.root.text("apiVersion")
-    if kind and api_version != KUBERMATIC_API_VERSION and _is_mistyped_version(manifest, kind):
+    if kind and api_version != _KUBERMATIC_API_VERSION and _is_mistyped_version(manifest, kind):
         text = f"apiVersion is {api_version!r}, expected {kind.group}/VERSION; nothing else of it is verified"
         yield make_error("malformed", manifest, manifest.place("apiVersion"), text)
         return
@@ -70,7 +70,7 @@ def _is_mistyped_version(manifest: Object, kind: Kind) -> bool:
     # An apiVersion without a slash is parsed as a version, whether it is `v1beta1` or `cluster.x-k8s.io`.
     group = (manifest.group or manifest.version).lower()
     is_cluster_api_group = f".{group}".endswith(f".{CLUSTER.group}")
-    is_similar = bool(get_close_matches(group, [kind.group], cutoff=TYPO_SIMILARITY))
+    is_similar = bool(get_close_matches(group, [kind.group], cutoff=_TYPO_SIMILARITY))
     return group in kind.versions or is_cluster_api_group or is_similar
 
 
@@ -101,12 +101,12 @@ def _moved_fields() -> Iterator[MovedField]:
         yield MovedField(kind, "v1beta2", old_path=(*path, "apiVersion"), new_path=(*path, "apiGroup"))
 
 
-MOVED_FIELDS = tuple(_moved_fields())
+_MOVED_FIELDS = tuple(_moved_fields())
 
 
 def check_moved_fields(manifest: Object) -> Iterator[VerifyFinding]:
     """Yield an error for each required field that is written where another API version has it."""
-    for kind, version, old, new in MOVED_FIELDS:
+    for kind, version, old, new in _MOVED_FIELDS:
         if not manifest.is_kind(kind):
             continue
         expected, misplaced = (new, old) if manifest.version == version else (old, new)

@@ -36,7 +36,7 @@ from workflows.gitops.rules import parallel
 from workflows.gitops.tree import ObjectChange, Tree
 from workflows.yamls.located import YamlNode
 
-TALOSCTL_BUDGET_SECONDS = 120
+_TALOSCTL_BUDGET_SECONDS = 120
 """How long talosctl may validate the configurations of one repository, which may have thousands."""
 
 
@@ -86,12 +86,12 @@ def _open_capabilities(tree: Tree) -> Iterator[Capabilities]:
 
 def _with_deadline(session: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
     """Return a function that provides talosctl, and raises TalosctlUnavailable once the time budget is spent."""
-    deadline = time.monotonic() + TALOSCTL_BUDGET_SECONDS
+    deadline = time.monotonic() + _TALOSCTL_BUDGET_SECONDS
 
     def get_talosctl() -> talosctl.Talosctl:
         if time.monotonic() > deadline:
             raise talosctl.TalosctlUnavailable(
-                f"talosctl has had its {TALOSCTL_BUDGET_SECONDS} seconds; verify a smaller folder"
+                f"talosctl has had its {_TALOSCTL_BUDGET_SECONDS} seconds; verify a smaller folder"
             )
         return session
 

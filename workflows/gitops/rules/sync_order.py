@@ -26,8 +26,8 @@ from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP, BLOCKING_STATES, HEAL
 from workflows.manifests.metadata import SYNC_WAVE
 from workflows.yamls.located import YamlNode
 
-DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
-LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
+_DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
+_LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"
 
 
 def check_apply_order(tree: Tree) -> Iterator[VerifyFinding]:
@@ -166,7 +166,7 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
     has_health_check = any(check.text("kind") == MACHINE_DEPLOYMENT.name for check in health_checks)
     if has_health_check or kustomization.root.text("spec", "wait") == "True":
         place = kustomization.place("spec", "healthChecks" if has_health_check else "wait")
-        text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK_REASON}"
+        text = f"waits until its MachineDeployments are ready, must not: {_DEADLOCK_REASON}"
         yield make_error("health-override", kustomization, place, text)
 
 
@@ -183,14 +183,14 @@ def _check_argo_cd_wait(
     if script:
         if any(state in str(script.value) for state in BLOCKING_STATES):
             states = ", ".join(BLOCKING_STATES)
-            text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK_REASON}"
+            text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {_DEADLOCK_REASON}"
             yield make_error("health-override", ARGO_CD_CONFIG_MAP, script.place, text, next=command)
     elif argo_cd:
-        text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK_REASON}"
+        text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {_DEADLOCK_REASON}"
         yield make_error("health-override", argo_cd.config_map, argo_cd.config_map.place("data"), text, next=command)
     else:
         place = workers.place("metadata", "annotations", SYNC_WAVE)
-        text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK_REASON}"
+        text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {_DEADLOCK_REASON}"
         inspect_command = f"kubectl -n argocd get configmap {ARGO_CD_CONFIG_MAP} -o yaml | grep -A6 {HEALTH_KEY}"
         yield make_warning("health-override", workers, place, text, next=inspect_command)
 
@@ -213,8 +213,8 @@ def _legacy_scripts(tree: Tree, argo_cd: ArgoCdInstance | None) -> list[YamlNode
         for document in tree.document_cache.parse_inline(setting):
             for pattern, entry in document.entries().items():
                 script = entry.text("health.lua")
-                if script and fnmatchcase(LEGACY_HEALTH_KEY, pattern):
-                    matches = exact if pattern == LEGACY_HEALTH_KEY else by_wildcard
+                if script and fnmatchcase(_LEGACY_HEALTH_KEY, pattern):
+                    matches = exact if pattern == _LEGACY_HEALTH_KEY else by_wildcard
                     matches.append(YamlNode(script, setting.place))
     return exact + by_wildcard  # an exact match takes precedence
 

@@ -17,7 +17,7 @@ from guards.library.sources import Recording
 from guards.parameters import Scope
 from guards.simulator.simulation import Simulation
 
-QUIET_SECONDS = 1800.0
+_QUIET_SECONDS = 1800.0
 """If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
 
 
@@ -120,11 +120,11 @@ class MomentRecorder:
         self._record_change()
 
     def advance_until_stable(self) -> None:
-        """Advance the simulation until no machine has changed for `QUIET_SECONDS`."""
+        """Advance the simulation until no machine has changed for `_QUIET_SECONDS`."""
         moment_count = 0
         while moment_count != len(self.moments):
             moment_count = len(self.moments)
-            self._world.advance(QUIET_SECONDS)
+            self._world.advance(_QUIET_SECONDS)
 
     def record(self) -> None:
         """Append a Moment with the cluster's present objects, on which a test can call the public guards."""

@@ -34,7 +34,7 @@ from workflows.live.progress import (
 from workflows.live.replacements import describe_machine_state, is_waiting_for_freed_host
 from workflows.live.situation import Situation
 
-SETTLE_TIME = timedelta(minutes=1)
+_SETTLE_TIME = timedelta(minutes=1)
 """How long after a change of a machine's Ready condition `status` waits before it reports a blocked control plane.
 
 The Talos provider can take up to 30 s to find a new etcd member after its Node is Ready, which is no cause for alarm.
@@ -182,7 +182,7 @@ def blocked_pool_notices(situation: Situation) -> Iterator[Insight]:
 def _has_recent_ready_change(situation: Situation, pool: Pool) -> bool:
     snapshot = situation.poll.snapshot
     for machine in snapshot.machines_in_pool(pool):
-        if machine.ready_since and snapshot.server_time - machine.ready_since <= SETTLE_TIME:
+        if machine.ready_since and snapshot.server_time - machine.ready_since <= _SETTLE_TIME:
             return True
     return False
 

@@ -23,7 +23,7 @@ from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
-UNKNOWN_HEALTH_GRACE = timedelta(seconds=60)
+_UNKNOWN_HEALTH_GRACE = timedelta(seconds=60)
 """How long a member's health may be unknown before the member counts as down.
 
 After one failed connection to etcd, the kubeadm provider reports the health of every member as unknown.
@@ -118,7 +118,7 @@ def _is_member_down(machine: Machine, poll: Poll) -> bool:
     if not counts_as_down(machine, poll):
         return False
     if is_state_unknown(machine):
-        return is_cluster_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= UNKNOWN_HEALTH_GRACE
+        return is_cluster_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= _UNKNOWN_HEALTH_GRACE
     if _reports_etcd_problem(machine):
         return True
 

@@ -36,8 +36,8 @@ A run renews the Lease every 15 s. The rest of the time allows for a pod restart
 """
 
 RUN_ENDING_KEY = "ending"  # of the notice about a step that has failed and will not be retried
-LOST_POD_KEY = "lost-pod"  # of the notice about a step that has lost its pod, and that Argo will retry
-UNFINISHED_SELECTOR = "workflows.argoproj.io/completed=false"
+_LOST_POD_KEY = "lost-pod"  # of the notice about a step that has lost its pod, and that Argo will retry
+_UNFINISHED_SELECTOR = "workflows.argoproj.io/completed=false"
 
 
 def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
@@ -153,7 +153,7 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
         return get_str(workflow, "metadata", "name") if is_holder else ""
 
     try:
-        names = cluster.list(WORKFLOW, situation.run_namespace, UNFINISHED_SELECTOR, name_if_holder)
+        names = cluster.list(WORKFLOW, situation.run_namespace, _UNFINISHED_SELECTOR, name_if_holder)
     except (Forbidden, NotServed, Malformed):
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
@@ -207,7 +207,7 @@ def failed_step_notices(situation: Situation) -> Iterator[Insight]:
         headline = f"Run {run.name} has lost the pod of its step {run.step_with_lost_pod.name}"
         impact = "Nothing monitors the cluster until Argo starts another pod."
         wait_remedy = inspection_remedy("wait for Argo to retry the step, which can take 20 minutes", watch_command)
-        yield _step_warning(LOST_POD_KEY, run.step_with_lost_pod, headline, impact, wait_remedy)
+        yield _step_warning(_LOST_POD_KEY, run.step_with_lost_pod, headline, impact, wait_remedy)
 
 
 def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy: Remedy) -> Insight:
@@ -224,7 +224,7 @@ def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy
 
 def adapt_notice_for_watch(notice: Insight) -> Insight:
     """Return the notice without the advice to run `watch`, and without the failure that `watch` prints at its end."""
-    if notice.key not in (RUN_ENDING_KEY, LOST_POD_KEY):
+    if notice.key not in (RUN_ENDING_KEY, _LOST_POD_KEY):
         return notice
     text = notice.headline if notice.key == RUN_ENDING_KEY else notice.what
     return notice.model_copy(update={"what": text, "commands": (), "remedies": ()})

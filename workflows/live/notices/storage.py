@@ -26,7 +26,7 @@ from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.situation import Situation
 
-MAX_LISTED_SHORTAGES = 5  # for one storage system
+_MAX_LISTED_SHORTAGES = 5  # for one storage system
 
 
 def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
@@ -50,9 +50,9 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
 
 
 def _shortage_warning(entry: StorageEntry, missing: tuple[ReplicaShortage, ...]) -> Insight:
-    details = [shortage.text for shortage in missing[:MAX_LISTED_SHORTAGES]]
-    if len(missing) > MAX_LISTED_SHORTAGES:
-        details.append(f"{len(missing) - MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
+    details = [shortage.text for shortage in missing[:_MAX_LISTED_SHORTAGES]]
+    if len(missing) > _MAX_LISTED_SHORTAGES:
+        details.append(f"{len(missing) - _MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",

@@ -29,7 +29,7 @@ _MAX_MESSAGE_CHARS = 1_000
 _MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
 
 COMMAND_STYLE = "cyan"
-MAX_QUEUED_ROWS = 3  # the machines still to be replaced that are listed; the rest are only counted
+_MAX_QUEUED_ROWS = 3  # the machines still to be replaced that are listed; the rest are only counted
 LEVEL_MARKS = {Level.ERROR: ("✖", "bold red"), Level.WARNING: ("⚠", "yellow"), Level.INFO: ("•", _PLAIN_STYLE)}
 
 
@@ -147,7 +147,7 @@ def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLin
             outdated.append(machine)
         else:
             in_transition.append(machine)
-    steady = (outdated + done) if wide else outdated[:MAX_QUEUED_ROWS]
+    steady = (outdated + done) if wide else outdated[:_MAX_QUEUED_ROWS]
     shown = in_transition + steady
 
     if shown:
@@ -157,8 +157,8 @@ def _machine_table(status: Status, width: int, wide: bool) -> Iterator[StyledLin
             rows.append(_machine_row(machine, status.looked_at, wide))
             styles.append("dim" if machine.phase in STEADY_PHASES else _PLAIN_STYLE)
         yield from _table(rows, styles, width)
-    if len(outdated) > MAX_QUEUED_ROWS and not wide:
-        yield f"and {len(outdated) - MAX_QUEUED_ROWS} more to be replaced", "dim"
+    if len(outdated) > _MAX_QUEUED_ROWS and not wide:
+        yield f"and {len(outdated) - _MAX_QUEUED_ROWS} more to be replaced", "dim"
 
 
 def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:

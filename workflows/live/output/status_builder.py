@@ -44,7 +44,7 @@ from workflows.live.situation import LeaseHolder, Situation
 from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.safeguards import find_disabled_safeguards
 
-MAX_SUMMARY_LENGTH = 300  # of a run's status message in `status` and `runs`
+_MAX_SUMMARY_LENGTH = 300  # of a run's status message in `status` and `runs`
 
 
 def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -> Status:
@@ -184,7 +184,7 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
         gist = summarize_result(result)
     else:
         sentence = reason = run.blocked_reason
-        gist = printable(run.blocked_reason, MAX_SUMMARY_LENGTH)
+        gist = printable(run.blocked_reason, _MAX_SUMMARY_LENGTH)
 
     is_stop_requested = bool(run.shutdown_strategy) or run.stops_after_machine
     return RunStatus(
@@ -218,9 +218,9 @@ def summarize_result(result: Result) -> str:
     # The message of a stop lists the steps that were left undone. They may have been done since, so they are omitted.
     if result.is_stop:
         summary = sentences.format_failure([cause.brief for cause in result.causes])
-    elif len(result.reason) > MAX_SUMMARY_LENGTH and result.causes:
+    elif len(result.reason) > _MAX_SUMMARY_LENGTH and result.causes:
         causes = [replace(cause, remedies=()) for cause in result.causes]
         summary = sentences.format_failure(causes, result.label)
     else:
         summary = result.reason
-    return printable(summary, MAX_SUMMARY_LENGTH)
+    return printable(summary, _MAX_SUMMARY_LENGTH)

@@ -22,7 +22,7 @@ from workflows.manifests.metadata import Manifest
 PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 
-MAX_LISTED_CLUSTERS = 20
+_MAX_LISTED_CLUSTERS = 20
 """With more clusters, a CEL condition that holds for most of them lists only the exceptions."""
 _NOT_GATED = ""
 """Stands for the kind of a control plane that is not gated. It gives the prefix `/`, which no pool has."""
@@ -219,7 +219,7 @@ def _provider_delete_condition(deletes: Iterable[GatedDelete], clusters: Sequenc
 
 def _cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
     """Return a CEL expression that is true if the request's cluster is in `names`, which are among `clusters`."""
-    if len(names) > max(MAX_LISTED_CLUSTERS, len(clusters) / 2):
+    if len(names) > max(_MAX_LISTED_CLUSTERS, len(clusters) / 2):
         excluded = sorted(set(clusters) - set(names))
         return f"!({_cluster_condition(excluded, clusters)})" if excluded else "true"
     return f"variables.cluster in {_format_cel_list(names)}"
@@ -251,7 +251,7 @@ def _in_place_update_condition(control_planes: Mapping[str, str], clusters: Sequ
     """
     kinds = {cluster: control_planes.get(cluster, _NOT_GATED) for cluster in clusters}
     default_kind = _NOT_GATED
-    if len(clusters) > MAX_LISTED_CLUSTERS:
+    if len(clusters) > _MAX_LISTED_CLUSTERS:
         default_kind, _count = Counter(kinds.values()).most_common(1)[0]
 
     entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)

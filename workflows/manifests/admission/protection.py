@@ -39,7 +39,7 @@ DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 
 CORE_ACCOUNT = "capi-manager"
 """The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
-TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
+_TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
 _OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
 _CLEANUP_USERS = [
     "system:serviceaccount:kube-system:generic-garbage-collector",
@@ -167,7 +167,7 @@ def unprotect_pool_command(namespace: str, cluster: str, pool: str) -> str:
 
 def deployment_name_lookup(namespace: str, cluster: str, entry: str) -> str:
     """Return a shell expression, `$(kubectl ...)`, for the MachineDeployment of an `entry` in a Cluster's topology."""
-    labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME_LABEL}={entry}"
+    labels = f"{CLUSTER_LABEL}={cluster},{_TOPOLOGY_NAME_LABEL}={entry}"
     return f"$(kubectl -n {namespace} get {MACHINE_DEPLOYMENTS} -l {labels} -o name | cut -d/ -f2)"
 
 

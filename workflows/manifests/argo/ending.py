@@ -24,7 +24,7 @@ from workflows.manifests.argo.steps import (
 from workflows.site import Site
 
 FINISH = "finish"  # the template that runs the afterRollout hooks
-CUT_SHORT = "cut-short"  # the lifecycle hook, and its template, that runs `finish` if the entrypoint ends early
+_CUT_SHORT = "cut-short"  # the lifecycle hook, and its template, that runs `finish` if the entrypoint ends early
 
 
 def last_step_template(site: Site) -> Suspend | Steps:
@@ -42,7 +42,7 @@ def last_step_template(site: Site) -> Suspend | Steps:
     exit_hook = {"exit": models.LifecycleHook(template=finish.name)}
 
     # Constructing this template adds it to the open Hera context. `lifecycle_hooks` refers to it by name.
-    with Steps(name=CUT_SHORT):
+    with Steps(name=_CUT_SHORT):
         Step(name="ended", template=ended, hooks=exit_hook, continue_on=CONTINUE_ON_FAILURE)
 
     with Steps(name=ENDING_TEMPLATE) as ending:
@@ -80,7 +80,7 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     hooks = {"exit": models.LifecycleHook(template="report")}
     if site.hooks_in(Phase.AFTER_ROLLOUT):
         has_failed = "workflow.status in ['Failed', 'Error']"
-        hooks[CUT_SHORT] = models.LifecycleHook(template=CUT_SHORT, expression=has_failed)
+        hooks[_CUT_SHORT] = models.LifecycleHook(template=_CUT_SHORT, expression=has_failed)
     return hooks
 
 

@@ -10,12 +10,12 @@ METRIC_OUTPUTS = ("replaced", "down", "acts")
 once, and remediation actions.
 """
 
-METRIC_PREFIX = "capi_rollout"
-RUNS_METRIC = f"{METRIC_PREFIX}_runs_total"
-MACHINES_METRIC = f"{METRIC_PREFIX}_machines_total"
-DURATION_METRIC = f"{METRIC_PREFIX}_seconds_total"
-REMEDIATIONS_METRIC = f"{METRIC_PREFIX}_acts_total"
-MACHINES_DOWN_METRIC = f"{METRIC_PREFIX}_down"
+_METRIC_PREFIX = "capi_rollout"
+RUNS_METRIC = f"{_METRIC_PREFIX}_runs_total"
+MACHINES_METRIC = f"{_METRIC_PREFIX}_machines_total"
+DURATION_METRIC = f"{_METRIC_PREFIX}_seconds_total"
+REMEDIATIONS_METRIC = f"{_METRIC_PREFIX}_acts_total"
+MACHINES_DOWN_METRIC = f"{_METRIC_PREFIX}_down"
 
 _CLUSTER_LABELS = [
     Label(key="cluster", value="{{workflow.parameters.clusterName}}"),

@@ -16,13 +16,13 @@ UNLIMITED_DURATION = timedelta(days=365)
 It equals the longest allowed `argo.deadline`, so the Workflow's own deadline always comes first.
 """
 
-NO_POD_SELECTOR = {"matchLabels": {f"{KEY_PREFIX}pod-gc": "true"}}
+_NO_POD_SELECTOR = {"matchLabels": {f"{KEY_PREFIX}pod-gc": "true"}}
 """A label selector that matches no pod of a run.
 
 It disables Argo's pod garbage collection, because `podGC.strategy` has no value for "never".
 """
 
-NO_EXIT_HANDLER = "no-exit-handler"
+_NO_EXIT_HANDLER = "no-exit-handler"
 """The name of an exit handler that ends at once, without a pod. An empty `onExit` would inherit the default."""
 
 
@@ -35,7 +35,7 @@ def pin_workflow_defaults(template: Manifest, retention: timedelta) -> Manifest:
     seconds = int(retention.total_seconds())
     explicit_fields: Manifest = {
         "ttlStrategy": {f"secondsAfter{phase}": seconds for phase in ("Completion", "Success", "Failure")},
-        "podGC": {"labelSelector": NO_POD_SELECTOR},
+        "podGC": {"labelSelector": _NO_POD_SELECTOR},
         "automountServiceAccountToken": True,
         "templates": [pin_step_defaults(step, spec["serviceAccountName"]) for step in spec["templates"]],
     }
@@ -44,8 +44,8 @@ def pin_workflow_defaults(template: Manifest, retention: timedelta) -> Manifest:
     if exit_hook := spec.get("hooks", {}).get("exit"):
         explicit_fields["onExit"] = exit_hook["template"]
     else:
-        explicit_fields["onExit"] = NO_EXIT_HANDLER
-        explicit_fields["templates"].append({"name": NO_EXIT_HANDLER, "suspend": {"duration": "0s"}})
+        explicit_fields["onExit"] = _NO_EXIT_HANDLER
+        explicit_fields["templates"].append({"name": _NO_EXIT_HANDLER, "suspend": {"duration": "0s"}})
     if any(step.get("outputs", {}).get("artifacts") for step in spec["templates"]):
         explicit_fields["artifactGC"] = {"strategy": "Never"}
     return template | {"spec": spec | explicit_fields}

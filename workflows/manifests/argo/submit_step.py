@@ -16,7 +16,7 @@ from workflows.manifests.argo.expressions import constant_inputs
 from workflows.manifests.argo.isolated import Script, isolate_hera_context
 from workflows.site import Site
 
-TEMPLATE_NAME = "capi-rollout"
+_TEMPLATE_NAME = "capi-rollout"
 CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
 """The run parameters that follow from the step's input `cluster`."""
 
@@ -44,7 +44,7 @@ def build_submit_template(site: Site) -> Script:
         site,
         SUBMIT_VERB,
         inputs,
-        name=TEMPLATE_NAME,
+        name=_TEMPLATE_NAME,
         title=None,  # the Argo UI shows the name of the user's step
         outputs=outputs,
         retry_strategy=steps.STEP_RETRY_STRATEGY,

@@ -27,7 +27,7 @@ from workflows.manifests.argo import captions
 from workflows.manifests.metadata import Manifest
 from workflows.yamls import plain
 
-MAX_LINE_WIDTH = 120
+_MAX_LINE_WIDTH = 120
 _SHORT_ITEM_WIDTH = 32  # the widest list item that shares its line with others
 _ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
@@ -192,7 +192,7 @@ def _wrap_flow_items(items: list[object], indent: str) -> Iterator[_Line]:
     """Yield the rest of a flow sequence, with as many items on each line as fit."""
     row = ""
     for text in map(_try_flow_style, items):
-        if len(f"{indent}{row}{text},") > MAX_LINE_WIDTH and row:
+        if len(f"{indent}{row}{text},") > _MAX_LINE_WIDTH and row:
             yield _Line(f"{indent}{row.rstrip()}")
             row = ""
         row += f"{text}, "
@@ -202,7 +202,7 @@ def _wrap_flow_items(items: list[object], indent: str) -> Iterator[_Line]:
 def _fold_condition(when: str, head: str) -> list[str]:
     """Return a long condition as the lines of a folded scalar, or nothing if it stays on one line."""
     is_foldable = when.isprintable() and when == " ".join(when.split())
-    is_too_long = len(f"{head} {when}") > MAX_LINE_WIDTH
+    is_too_long = len(f"{head} {when}") > _MAX_LINE_WIDTH
     if is_foldable and is_too_long and " && " in when:
         return re.split(r" (?=&& )", when)
     return []
@@ -216,7 +216,7 @@ def _try_one_line(value: object, head: str) -> str:
     """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
     text = _try_flow_style(value)
     is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
-    fits = len(f"{head} {text}") <= MAX_LINE_WIDTH
+    fits = len(f"{head} {text}") <= _MAX_LINE_WIDTH
     if is_pair or fits:
         return text
     return ""

@@ -23,7 +23,7 @@ _PATCHED_ACCOUNT = re.compile(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"
 """Matches the name of a ServiceAccount in the YAML or JSON text of a `podSpecPatch`."""
 
 _KUBECONFIG_VOLUME = "workload-kubeconfig"
-KUBECONFIG_FOLDER = "/var/run/capi-rollout/workload"
+_KUBECONFIG_FOLDER = "/var/run/capi-rollout/workload"
 _CLUSTER_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
 
 
@@ -94,9 +94,9 @@ def _mount_kubeconfig(container: Manifest) -> Manifest:
     env = container.get("env", [])
     if any(variable["name"] == "KUBECONFIG" for variable in env):
         raise UserCodeError("it sets KUBECONFIG, which workloadRules provides", "remove one of them")
-    mount = {"name": _KUBECONFIG_VOLUME, "mountPath": KUBECONFIG_FOLDER, "readOnly": True}
+    mount = {"name": _KUBECONFIG_VOLUME, "mountPath": _KUBECONFIG_FOLDER, "readOnly": True}
     return container | {
-        "env": [*env, {"name": "KUBECONFIG", "value": f"{KUBECONFIG_FOLDER}/kubeconfig"}],
+        "env": [*env, {"name": "KUBECONFIG", "value": f"{_KUBECONFIG_FOLDER}/kubeconfig"}],
         "volumeMounts": [*container.get("volumeMounts", []), mount],
     }
 

@@ -65,7 +65,7 @@ zipimport zlib zoneinfo
 """
 STANDARD_MODULES = frozenset(_STANDARD_NAMES.split())
 """The public standard library of the image's Python, which may be older than the one that exports."""
-UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
+_UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
 """Standard modules that need Windows or Tk."""
 OMITTED_PACKAGE = "cel_expr_python.ext"
 """A subpackage that the image lacks, although its distribution is installed."""
@@ -84,7 +84,7 @@ def is_standard_module(module: str) -> bool:
     """Return whether a module, which may have a dotted name, comes with the image's Python."""
     top_level = module.partition(".")[0]
     return (
-        top_level in STANDARD_MODULES - UNAVAILABLE_STANDARD_MODULES
+        top_level in STANDARD_MODULES - _UNAVAILABLE_STANDARD_MODULES
         or top_level in ("__future__", "__main__")
         or (top_level.startswith("_") and top_level in sys.stdlib_module_names)
     )

@@ -49,7 +49,7 @@ shutil.copy(loader, "{_NO_OP_PATH}")
 
 The program must run in any image, even without a shell. It is a copy of glibc's loader, which needs no library.
 """
-MODULES_ENV_VAR = "CAPI_ROLLOUT_TRIAL_MODULES"
+_MODULES_ENV_VAR = "CAPI_ROLLOUT_TRIAL_MODULES"
 """The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
 _FIND_MODULES = f"""\
 import importlib.machinery, importlib.util, os, sys
@@ -67,7 +67,7 @@ def is_found(module):
     return spec is not None
 
 
-missing = ", ".join(module for module in os.environ["{MODULES_ENV_VAR}"].split() if not is_found(module))
+missing = ", ".join(module for module in os.environ["{_MODULES_ENV_VAR}"].split() if not is_found(module))
 if missing:
     text = "its image has no Python module " + missing
     print(text, file=sys.stderr)
@@ -140,7 +140,7 @@ def _build_import_check(script: Manifest, modules: list[str]) -> Manifest:
     """Return a copy of the script's container in which the same interpreter only looks for these modules."""
     check = {key: value for key, value in script.items() if key not in _CODE_KEYS}
     check["command"] = script["command"]
-    check["env"] = [*script.get("env", []), {"name": MODULES_ENV_VAR, "value": " ".join(modules)}]
+    check["env"] = [*script.get("env", []), {"name": _MODULES_ENV_VAR, "value": " ".join(modules)}]
     check["source"] = _FIND_MODULES
     return check
 

@@ -26,7 +26,7 @@ from workflows.site.sections.forms import (
     raise_validation_errors,
 )
 
-MAX_EXPRESSION_CHARS = 4000  # also of a query
+_MAX_EXPRESSION_CHARS = 4000  # also of a query
 EXPORT_CONTEXT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
 
@@ -46,8 +46,8 @@ def _only_on_export(validate: Callable[[str], str]) -> Callable[[str, Validation
 
 
 def _validate_length(text: str) -> str:
-    if len(text) > MAX_EXPRESSION_CHARS:
-        raise ValueError(f"{len(text)} characters, expected at most {MAX_EXPRESSION_CHARS}")
+    if len(text) > _MAX_EXPRESSION_CHARS:
+        raise ValueError(f"{len(text)} characters, expected at most {_MAX_EXPRESSION_CHARS}")
     return text
 
 

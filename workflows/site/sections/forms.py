@@ -112,7 +112,7 @@ TalosVersion = Annotated[str, Field(pattern=TALOS_VERSION)]
 KeyPath = tuple[str | int, ...]
 """The keys and list indexes that lead to a value of the config file."""
 
-EXTENSION_PREFIX = "x-"
+_EXTENSION_PREFIX = "x-"
 """Prefix of keys that are ignored, as in Compose files: a place for YAML anchors."""
 
 
@@ -136,13 +136,13 @@ class ConfigSection(BaseModel):
     def _drop_extension_keys(cls, mapping: object) -> object:
         if not isinstance(mapping, dict):
             return mapping
-        return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION_PREFIX)}
+        return {key: value for key, value in mapping.items() if not str(key).startswith(_EXTENSION_PREFIX)}
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core_schema: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
         """Allow the extension keys in the JSON schema too, with any value."""
         schema = handler(core_schema)
-        handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{EXTENSION_PREFIX}": {}}
+        handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{_EXTENSION_PREFIX}": {}}
         return schema
 
 

@@ -28,7 +28,7 @@ RESERVED_ACCOUNTS = frozenset(
     for name in ("runner", "remediator", "sensor", "event-source", "backstop", "drill", "submitter", "storage-step")
 )
 """The orchestrator's own ServiceAccounts. Hooks must not use them, because most can write permits or start a run."""
-MAX_HOOK_NAME_CHARS = 40  # so that its template's name, with the prefix, stays within 63 characters
+_MAX_HOOK_NAME_CHARS = 40  # so that its template's name, with the prefix, stays within 63 characters
 
 
 class HookEnv(ConfigSection):
@@ -73,8 +73,8 @@ class TemplateRef(ConfigSection):
 
 
 def _validate_name_length(name: str) -> str:
-    if len(name) > MAX_HOOK_NAME_CHARS:
-        raise ValueError(f"{len(name)} characters, expected at most {MAX_HOOK_NAME_CHARS}")
+    if len(name) > _MAX_HOOK_NAME_CHARS:
+        raise ValueError(f"{len(name)} characters, expected at most {_MAX_HOOK_NAME_CHARS}")
     return name
 
 

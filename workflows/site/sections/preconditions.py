@@ -8,13 +8,13 @@ from guards.shared.preconditions import WORKLOADS_ENTRY, Probe, validate_waiver
 from workflows.site.sections.forms import IMAGE_REPOSITORY, ConfigSection, Name
 from workflows.site.sections.installation import Image
 
-TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
+_TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
 
 
 class TalosctlImage(Image):
     """The official talosctl image, or a mirror of it."""
 
-    name: Annotated[str, Field(pattern=IMAGE_REPOSITORY)] = TALOSCTL_IMAGE
+    name: Annotated[str, Field(pattern=IMAGE_REPOSITORY)] = _TALOSCTL_IMAGE
     """Repository of the image, without a tag."""
 
 

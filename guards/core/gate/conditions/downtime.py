@@ -57,7 +57,7 @@ def _lacks_a_ready_node(machine: Machine) -> bool:
     return not machine.node_name or machine.node_ready_status is not Ready.TRUE
 
 
-def remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
+def _remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer a run must see the machine down before it may be repaired.
 
     The result is zero unless the machine has no Ready Node and counts as broken or degraded.
@@ -84,11 +84,11 @@ def downtime_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     if removal.loss is Loss.NOTHING:
         return
     machines = find_unavailable_machines(poll.snapshot) if removal.takes_only_unavailable else removal.machines
-    unconfirmed = [machine for machine in machines if remaining_watch_time(poll, machine)]
+    unconfirmed = [machine for machine in machines if _remaining_watch_time(poll, machine)]
     if not unconfirmed:
         return
 
-    time_left = max(remaining_watch_time(poll, machine) for machine in unconfirmed)
+    time_left = max(_remaining_watch_time(poll, machine) for machine in unconfirmed)
     verb = "stays" if len(unconfirmed) == 1 else "stay"
     subject = f"{join_machine_names(unconfirmed)} {verb} down"
     required = format_duration(_required_downtime(poll))

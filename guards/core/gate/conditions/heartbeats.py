@@ -24,8 +24,8 @@ from guards.core.wording import join_truncated
 from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
 # The keys of the waits that concern no single Node.
-DISCONNECTED_KEY = "disconnected"
-UNREADABLE_KEY = "unreadable"
+_DISCONNECTED_KEY = "disconnected"
+_UNREADABLE_KEY = "unreadable"
 
 _FAILURE_TEXTS = {HeartbeatStatus.STALE: "has stopped renewing its Lease", HeartbeatStatus.MISSING: "has no Lease"}
 
@@ -111,7 +111,7 @@ def _unreadable_leases_wait(poll: Poll, heartbeats: Heartbeats) -> Wait:
     return Wait(
         "heartbeat",
         f"the Node Leases cannot be read ({cause})",
-        key=UNREADABLE_KEY,
+        key=_UNREADABLE_KEY,
         remedies=remedies,
         is_failed_read=True,
     )
@@ -123,7 +123,7 @@ def _disconnected_wait(poll: Poll) -> Wait:
         safe_remedy("connect the cluster again", commands.cli(poll, "connect")),
         new_run_remedy(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
     )
-    return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED_KEY, remedies=remedies)
+    return Wait("heartbeat", "the cluster is no longer connected", key=_DISCONNECTED_KEY, remedies=remedies)
 
 
 def _silent_nodes_wait(poll: Poll, heartbeats: Heartbeats, machines: list[Machine]) -> Wait:

@@ -22,7 +22,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, names_with_verb
 from guards.parameters import BudgetScope, Scope
 
-MAX_REMEDIES = 3
+_MAX_REMEDIES = 3
 """How many machines of one finding get a command, which keeps a message within Argo's limit."""
 
 
@@ -59,7 +59,7 @@ def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
 
 def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:
     """Return the finding that names these marked machines, with the commands that end their maintenance."""
-    remedies = tuple(commands.end_maintenance_remedy(poll, machine) for machine in machines[:MAX_REMEDIES])
+    remedies = tuple(commands.end_maintenance_remedy(poll, machine) for machine in machines[:_MAX_REMEDIES])
     return Finding("maintenance", f"{names_with_verb(machines)} marked for maintenance", remedies=remedies)
 
 

@@ -33,12 +33,12 @@ from guards.core.wording import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy
 
-SILENT_FAULT_DELAY = timedelta(seconds=90)
+_SILENT_FAULT_DELAY = timedelta(seconds=90)
 """How long Kubernetes may take to mark a Node as not Ready if its kubelet stops responding.
 
 During this time, a health check may already fail while the Node still looks Ready.
 """
-REPORTED_FAULT_DELAY = timedelta(seconds=15)
+_REPORTED_FAULT_DELAY = timedelta(seconds=15)
 """How long Kubernetes may take to mark a Node as not Ready if its kubelet reports the fault itself."""
 
 
@@ -194,7 +194,7 @@ def _last_pass_at_failure(poll: Poll, check: Check, broken: Machine) -> datetime
     if period is None or failed_at is None:
         return None
     first_pass, last_pass = period
-    detection_delay = SILENT_FAULT_DELAY if broken.node_ready_status is Ready.UNKNOWN else REPORTED_FAULT_DELAY
+    detection_delay = _SILENT_FAULT_DELAY if broken.node_ready_status is Ready.UNKNOWN else _REPORTED_FAULT_DELAY
     if first_pass <= failed_at <= last_pass + detection_delay:
         return last_pass
     return None

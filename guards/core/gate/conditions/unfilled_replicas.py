@@ -13,7 +13,7 @@ from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names
 
-REFILL_PERIOD = timedelta(minutes=1)
+_REFILL_PERIOD = timedelta(minutes=1)
 """How long after a deletion a MachineSet may still create the next Machine. It usually does so at once."""
 
 
@@ -50,6 +50,6 @@ def _has_recent_vacancy(poll: Poll, pool: Pool) -> bool:
     for record in tracked_records(poll).replacements:
         if record.pool_key != pool_key_of(pool) or record.successor_name:
             continue
-        if record.gone_at and timestamp_age(record.gone_at, poll) < REFILL_PERIOD:
+        if record.gone_at and timestamp_age(record.gone_at, poll) < _REFILL_PERIOD:
             return True
     return False

@@ -21,7 +21,7 @@ from guards.core.poll import (
 )
 from guards.parameters import Scope
 
-STABLE_AFTER = timedelta(seconds=5)
+_STABLE_AFTER = timedelta(seconds=5)
 """The time for which a machine must be Ready to count as stable: one that just became Ready may be flapping."""
 DOWN_AFTER = timedelta(seconds=30)
 """The time for which a machine must be unavailable to count as down. Until then the gate only waits."""
@@ -36,7 +36,7 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been available for long enough to be relied on when granting a permit."""
     if is_settling_after_update(machine, poll):
         return False
-    return is_available(machine) and is_past_min_ready(machine) and ready_condition_age(machine, poll) >= STABLE_AFTER
+    return is_available(machine) and is_past_min_ready(machine) and ready_condition_age(machine, poll) >= _STABLE_AFTER
 
 
 def is_down(machine: Machine, poll: Poll) -> bool:
@@ -133,7 +133,7 @@ def time_until_health_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
     times_left = []
     for machine in poll.snapshot.machines:
-        threshold = STABLE_AFTER if is_available(machine) else DOWN_AFTER
+        threshold = _STABLE_AFTER if is_available(machine) else DOWN_AFTER
         times_left.append(threshold - ready_condition_age(machine, poll))
         if is_settling_after_update(machine, poll):
             times_left.append(UPDATE_SETTLE_TIME - ready_condition_age(machine, poll))

@@ -18,13 +18,13 @@ from guards.core.poll import Poll
 from guards.parameters import Scope
 
 # The priorities by which Cluster API picks the Machine to delete from a MachineSet. The highest is deleted first.
-MARKED_PRIORITY = 80.0  # it has the `delete-machine` annotation
-UPDATING_PRIORITY = 75.0
-UNHEALTHY_PRIORITY = 50.0
-HEALTHY_PRIORITY = 20.0
-SKIPPED_PRIORITY = -1.0  # sorts last a machine that an in-place update passes over
+_MARKED_PRIORITY = 80.0  # it has the `delete-machine` annotation
+_UPDATING_PRIORITY = 75.0
+_UNHEALTHY_PRIORITY = 50.0
+_HEALTHY_PRIORITY = 20.0
+_SKIPPED_PRIORITY = -1.0  # sorts last a machine that an in-place update passes over
 
-TEN_DAYS_IN_SECONDS = 864_000
+_TEN_DAYS_IN_SECONDS = 864_000
 """The time constant with which a healthy machine's priority changes with its age."""
 PRIORITY_MARGIN = 1e-9
 """The largest difference at which two deletion priorities count as equal.
@@ -33,7 +33,7 @@ Priorities depend on a machine's age, and the controller computes them at a slig
 """
 ROUNDING_ERROR = 1e-13
 """The difference below which floating-point rounding decides the order of two age-based priorities."""
-SATURATION_AGE = timedelta(days=380)
+_SATURATION_AGE = timedelta(days=380)
 """The age from which all age-based priorities are equal, because they approach a limit."""
 
 
@@ -102,7 +102,7 @@ def may_swap_order(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine)
         return False  # their ages do not decide
     difference = abs(_deletion_priority(snapshot, pool, one) - _deletion_priority(snapshot, pool, other))
     younger_age = snapshot.server_time - max(one.created_at, other.created_at)
-    return difference < ROUNDING_ERROR and younger_age < SATURATION_AGE
+    return difference < ROUNDING_ERROR and younger_age < _SATURATION_AGE
 
 
 def is_skipped_by_update(pool: Pool, machine: Machine) -> bool:
@@ -124,21 +124,21 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     """Return the priority that Cluster API gives a worker. The worker with the highest is deleted first."""
     # Until the new MachineSet exists, it is unknown whether the old ones will have their Machines updated in place.
     if not machine.node_name and _awaits_new_set(pool):
-        return SKIPPED_PRIORITY
+        return _SKIPPED_PRIORITY
     if is_skipped_by_update(pool, machine):
-        return SKIPPED_PRIORITY
+        return _SKIPPED_PRIORITY
     if machine.has_delete_annotation:
-        return MARKED_PRIORITY
+        return _MARKED_PRIORITY
     if machine.in_place_update_message:
-        return UPDATING_PRIORITY
+        return _UPDATING_PRIORITY
     if machine.has_failed_health_condition or not machine.node_name:
-        return UNHEALTHY_PRIORITY
+        return _UNHEALTHY_PRIORITY
 
-    # The age priority rises from 0 towards UNHEALTHY_PRIORITY, and ties with it after about a year.
+    # The age priority rises from 0 towards _UNHEALTHY_PRIORITY, and ties with it after about a year.
     age_seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
-    age_priority = UNHEALTHY_PRIORITY * (1 - math.exp(-age_seconds / TEN_DAYS_IN_SECONDS))
+    age_priority = _UNHEALTHY_PRIORITY * (1 - math.exp(-age_seconds / _TEN_DAYS_IN_SECONDS))
     if pool.deletion_order == "Oldest":
         return age_priority
     if pool.deletion_order == "Newest":
-        return UNHEALTHY_PRIORITY - age_priority
-    return HEALTHY_PRIORITY
+        return _UNHEALTHY_PRIORITY - age_priority
+    return _HEALTHY_PRIORITY

@@ -135,7 +135,7 @@ def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[PreconditionOut
         )
 
 
-def minor_ordinal(version: str) -> int | None:
+def _minor_ordinal(version: str) -> int | None:
     """Return a number that grows by one with each minor version; None if the text is no version."""
     parts = parse_version_numbers(version)
     if len(parts) <= 1:
@@ -155,10 +155,10 @@ def check_version_change(running: Collection[str], target_version: str) -> Versi
     `running` holds the versions that its machines run now. Going back to the oldest minor version among them is always
     allowed.
     """
-    valid = [version for version in running if minor_ordinal(version) is not None]
+    valid = [version for version in running if _minor_ordinal(version) is not None]
     oldest = min(valid, key=parse_version_numbers, default="")
-    oldest_minor = minor_ordinal(oldest)
-    target_minor = minor_ordinal(target_version)
+    oldest_minor = _minor_ordinal(oldest)
+    target_minor = _minor_ordinal(target_version)
     if oldest_minor is None or target_minor is None:
         return None
     change = f"{oldest} → {target_version}"
@@ -175,7 +175,7 @@ def check_version_change(running: Collection[str], target_version: str) -> Versi
 
 def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
     """Yield a violation for an unsupported version step, and for workers that would fall too far behind."""
-    target_minor = minor_ordinal(pool.version)
+    target_minor = _minor_ordinal(pool.version)
     if target_minor is None:
         return
     running_versions = [machine.version for machine in snapshot.machines_in_pool(pool) if machine.node_name]
@@ -197,8 +197,8 @@ def _is_late_revert(pool: Pool, target_minor: int, running: list[str], workers: 
     All running machines then have the newer version, so only the workers show that this is no downgrade.
     """
     lacks_a_member = len(running) < pool.replicas
-    came_from_target = not workers or any(minor_ordinal(worker.version) == target_minor for worker in workers)
-    all_run_next_minor = {minor_ordinal(version) for version in running} == {target_minor + 1}
+    came_from_target = not workers or any(_minor_ordinal(worker.version) == target_minor for worker in workers)
+    all_run_next_minor = {_minor_ordinal(version) for version in running} == {target_minor + 1}
     return lacks_a_member and came_from_target and all_run_next_minor
 
 
@@ -214,8 +214,8 @@ def _kubelet_skew_violation(workers: list[Machine], target_version: str) -> Vers
 
 
 def _is_older(version: str, than_minor: int) -> bool:
-    """Return whether the version precedes the one whose `minor_ordinal` is `than_minor`. False if it is invalid."""
-    ordinal = minor_ordinal(version)
+    """Return whether the version precedes the one whose `_minor_ordinal` is `than_minor`. False if it is invalid."""
+    ordinal = _minor_ordinal(version)
     if not ordinal:
         return False
     return ordinal < than_minor

@@ -53,10 +53,10 @@ REVERT_COMMIT_REMEDY = safe_remedy(
 
 A corrected commit would make Cluster API remove another working machine before that successor.
 """
-MAX_DESCRIBED_REGRESSIONS = 5
+_MAX_DESCRIBED_REGRESSIONS = 5
 """A wait only counts the others, because it is stored in the Lease. Its waiver covers them too."""
 
-WATCHED_SUCCESSORS = 2
+_WATCHED_SUCCESSORS = 2
 """The newest successor has only just passed when the next permit is due. The one before it has had time to fail."""
 WATCH_AFTER_ROLLOUT = timedelta(days=1)
 """How long the last successors of a finished rollout can hold another one. A later fault has some other cause."""
@@ -230,14 +230,14 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
             awaited_description=subject,
         )
 
-    described = reading.regressions[:MAX_DESCRIBED_REGRESSIONS]
+    described = reading.regressions[:_MAX_DESCRIBED_REGRESSIONS]
     first_regression, *further_regressions = described
     remedies = list(first_regression.remedies)
     for regression in further_regressions:
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
         # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
-    remedies += [revert_commit_remedy(poll), stop_waiting, *waiver_remedies(poll, reading.regressions)]
+    remedies += [revert_commit_remedy(poll), stop_waiting, *_waiver_remedies(poll, reading.regressions)]
     reason = "; ".join(regression.text for regression in described)
     if omitted_count := len(reading.regressions) - len(described):
         reason += f"; and {omitted_count} more"
@@ -246,7 +246,7 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
     )
 
 
-def waiver_remedies(poll: Poll, regressions: Iterable[Regression]) -> tuple[Remedy, ...]:
+def _waiver_remedies(poll: Poll, regressions: Iterable[Regression]) -> tuple[Remedy, ...]:
     """Return the remedy that waives these regressions. It starts a new run, because a run never rereads its settings.
 
     There is none if one of them is a component of the control plane, which a waiver would give up on every machine.
@@ -313,11 +313,11 @@ def with_passed_records(poll: Poll, records: ReplacementRecords, closed: Iterabl
             passed.append(replace(record, passed_at=now, restart_counts=reading.restart_counts))
 
     passed.sort(key=lambda record: (record.passed_at or now, record.name))
-    recent = passed[-WATCHED_SUCCESSORS:]
+    recent = passed[-_WATCHED_SUCCESSORS:]
     # With a budget above one, a faster pool would otherwise push out the successors of a slower one.
     for pool in poll.snapshot.pools:
         if any(machine.outdated_reasons for machine in poll.snapshot.machines_in_pool(pool)):
-            recent += [record for record in passed if find_record_pool(poll, record) == pool][-WATCHED_SUCCESSORS:]
+            recent += [record for record in passed if find_record_pool(poll, record) == pool][-_WATCHED_SUCCESSORS:]
 
     is_finished = not open_names and not any(machine.outdated_reasons for machine in poll.snapshot.machines)
     kept = []

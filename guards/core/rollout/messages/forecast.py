@@ -17,7 +17,7 @@ from guards.core.verdict import Finding
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
 
-DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)  # assumed for a bare-metal machine while no run has measured one
+_DEFAULT_REPLACEMENT_TIME = timedelta(minutes=30)  # assumed for a bare-metal machine while no run has measured one
 
 _DEADLINE_MARGIN = 1.5  # the factor by which a suggested deadline exceeds the estimate
 
@@ -41,7 +41,7 @@ def deadline_warnings(
 
     total = time_used + time_left
     estimate = format_duration(_round_up(total, timedelta(minutes=1)))
-    basis = f" at an assumed {format_duration(DEFAULT_REPLACEMENT_TIME)} per machine" if is_assumed else ""
+    basis = f" at an assumed {format_duration(_DEFAULT_REPLACEMENT_TIME)} per machine" if is_assumed else ""
     effect = "stops until you submit another run" if poll.parameters.enforce else "continues unsupervised"
     text = f"the rollout takes about {estimate}{basis}, but a run fails after {format_duration(deadline)}"
 
@@ -103,7 +103,7 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
 def _estimate_time_left(poll: Poll) -> timedelta:
     """Estimate the rest of the rollout from the replacement times that have been measured."""
     median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_durations.items() if times}
-    default_time = median_low(median_by_pool.values()) if median_by_pool else DEFAULT_REPLACEMENT_TIME
+    default_time = median_low(median_by_pool.values()) if median_by_pool else _DEFAULT_REPLACEMENT_TIME
 
     times = {}
     for pool, count in _pending_counts(poll).items():

@@ -12,8 +12,8 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 
-MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
-MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
+_MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
+_MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
 _PERCENTAGE = re.compile(r"\d{1,3}%")
 _QUOTED_NUMBER = re.compile(r"\d{1,5}")
 _NO_SURGE_REMEDY = safe_remedy("set maxSurge to 0 in git")
@@ -49,7 +49,7 @@ def _check_control_plane(pool: Pool) -> Iterator[Finding]:
             "max-surge",
             f"maxSurge is {_describe_value(surge, default=1)}, must be 0 (there is no spare machine)",
             subject=pool.reference,
-            field=MAX_SURGE_PATH,
+            field=_MAX_SURGE_PATH,
             remedies=(_NO_SURGE_REMEDY,),
         )
 
@@ -67,7 +67,7 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             "max-surge",
             f"maxSurge is {setting}, must be 0 (there is no spare machine)",
             subject=pool.reference,
-            field=MAX_SURGE_PATH,
+            field=_MAX_SURGE_PATH,
             remedies=(_NO_SURGE_REMEDY,),
         )
 
@@ -77,7 +77,7 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             "max-unavailable",
             f"maxUnavailable is {setting}, must be 1",
             subject=pool.reference,
-            field=MAX_UNAVAILABLE_PATH,
+            field=_MAX_UNAVAILABLE_PATH,
             remedies=(safe_remedy("set maxUnavailable to 1 in git"),),
         )
 

@@ -36,8 +36,8 @@ After that, the run waits out delays such as a soak time in a running pod. The l
 nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
 """
 
-RECHECK_FRACTION = 0.25  # a blocked run is suspended for this fraction of the time that it has already waited
-MAX_RECHECK_INTERVAL = timedelta(hours=12)  # then it evaluates a failing health check again
+_RECHECK_FRACTION = 0.25  # a blocked run is suspended for this fraction of the time that it has already waited
+_MAX_RECHECK_INTERVAL = timedelta(hours=12)  # then it evaluates a failing health check again
 
 
 def find_suspending_wait(poll: Poll, step_scope: Scope) -> Wait | None:
@@ -123,7 +123,7 @@ def slot_releasing_wait(poll: Poll, step: Scope) -> Wait | None:
         return None
 
     cause = causes[0]
-    recheck_interval = min(held_duration(poll) * RECHECK_FRACTION, MAX_RECHECK_INTERVAL)
+    recheck_interval = min(held_duration(poll) * _RECHECK_FRACTION, _MAX_RECHECK_INTERVAL)
     until = poll.snapshot.server_time + recheck_interval
     return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
 

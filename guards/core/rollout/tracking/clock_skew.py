@@ -16,19 +16,19 @@ from guards.core.observations import ClockRecord, extend_streak
 from guards.core.poll import Poll, is_ready
 from guards.core.run_state import RunState
 
-MAX_CLOCK_DRIFT = timedelta(seconds=30)
+_MAX_CLOCK_DRIFT = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.
 
 A larger change counts as a clock jump: the server's clock was set, or a different API server responded.
 """
-STABLE_CLOCK_POLLS = 3
-STABLE_CLOCK_PERIOD = timedelta(seconds=60)
+_STABLE_CLOCK_POLLS = 3
+_STABLE_CLOCK_PERIOD = timedelta(seconds=60)
 """How long the API server's clock must go without a jump to count as stable again.
 
-This period must also include at least `STABLE_CLOCK_POLLS` polls.
+This period must also include at least `_STABLE_CLOCK_POLLS` polls.
 """
 MAX_JUMPING_TIME = timedelta(minutes=10)  # then the run fails
-MAX_STORED_BOOTS = 8  # the hosts whose boot time is remembered
+_MAX_STORED_BOOTS = 8  # the hosts whose boot time is remembered
 
 
 def note_clock(poll: Poll) -> RunState:
@@ -37,7 +37,7 @@ def note_clock(poll: Poll) -> RunState:
     is_first_poll = run_state.server_clock_offset is None
     jump = _measure_jump(poll)
 
-    if abs(jump) > MAX_CLOCK_DRIFT:
+    if abs(jump) > _MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if is_first_poll:
         return _initialize_clock(poll)
@@ -45,7 +45,7 @@ def note_clock(poll: Poll) -> RunState:
         return run_state
 
     stable_polls = extend_streak(run_state.stable_clock_streak, poll.now)
-    if stable_polls.has_lasted(poll.now, STABLE_CLOCK_POLLS, STABLE_CLOCK_PERIOD):
+    if stable_polls.has_lasted(poll.now, _STABLE_CLOCK_POLLS, _STABLE_CLOCK_PERIOD):
         return replace(run_state, stable_clock_streak=stable_polls, clock_unstable_since=None)
     return replace(run_state, stable_clock_streak=stable_polls)
 
@@ -64,7 +64,7 @@ def _with_this_boot(poll: Poll, earlier_boots: Mapping[str, datetime]) -> dict[s
     if boot := poll.snapshot.host_boot:
         boots.pop(boot.id, None)  # so that it comes last
         boots[boot.id] = boot.at + poll.snapshot.server_clock_offset
-    return dict(list(boots.items())[-MAX_STORED_BOOTS:])
+    return dict(list(boots.items())[-_MAX_STORED_BOOTS:])
 
 
 def _jump_since_earlier_pod(poll: Poll) -> timedelta:
@@ -125,7 +125,7 @@ def _last_jump_on_pod_clock(poll: Poll) -> datetime | None:
 
 def future_dated_machines(poll: Poll) -> list[Machine]:
     """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
-    latest = poll.snapshot.server_time + MAX_CLOCK_DRIFT
+    latest = poll.snapshot.server_time + _MAX_CLOCK_DRIFT
     return [machine for machine in poll.snapshot.machines if _status_time(machine) > latest]
 
 

@@ -33,9 +33,9 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 
 # What one status message names. The rest are only counted.
-MAX_NAMED_POOLS = 5
-MAX_NAMED_MACHINES = 4
-MAX_REASONS_LENGTH = 640  # split among the machines that it names
+_MAX_NAMED_POOLS = 5
+_MAX_NAMED_MACHINES = 4
+_MAX_REASONS_LENGTH = 640  # split among the machines that it names
 
 
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
@@ -67,9 +67,9 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
 
 def truncate_pool_list(parts: list[str]) -> list[str]:
     """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
-    if len(parts) <= MAX_NAMED_POOLS + 1:  # "1 more pools" would take the place of the entry that it hides
+    if len(parts) <= _MAX_NAMED_POOLS + 1:  # "1 more pools" would take the place of the entry that it hides
         return parts
-    return [*parts[:MAX_NAMED_POOLS], f"{len(parts) - MAX_NAMED_POOLS} more pools"]
+    return [*parts[:_MAX_NAMED_POOLS], f"{len(parts) - _MAX_NAMED_POOLS} more pools"]
 
 
 def _finished_scopes(poll: Poll) -> Iterator[str]:
@@ -253,12 +253,12 @@ def _describe_unavailable(machines: list[Machine]) -> list[str]:
 
 def _count_and_list(state: str, machines: list[str]) -> str:
     """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
-    return f"{len(machines)} {state} ({join_truncated(machines, MAX_NAMED_MACHINES)})"
+    return f"{len(machines)} {state} ({join_truncated(machines, _MAX_NAMED_MACHINES)})"
 
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
     """Return `NAME: REASON` for each machine, or only its name if the reason is unknown."""
-    length_per_machine = MAX_REASONS_LENGTH // min(len(machines), MAX_NAMED_MACHINES)
+    length_per_machine = _MAX_REASONS_LENGTH // min(len(machines), _MAX_NAMED_MACHINES)
     descriptions = []
     for machine in machines:
         reason = printable(describe_machine_wait(machine), length_per_machine)
@@ -305,5 +305,5 @@ def summarize_unavailable(machines: Iterable[Machine]) -> str:
         return ""
 
     summary = f"{names_with_verb(named)} {'not Ready' if down else 'still deleting'}"
-    reason = printable(describe_machine_wait(named[0]), MAX_REASONS_LENGTH)
+    reason = printable(describe_machine_wait(named[0]), _MAX_REASONS_LENGTH)
     return f"{summary}; {named[0].name}: {reason}" if reason else summary

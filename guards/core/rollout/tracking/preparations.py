@@ -33,13 +33,13 @@ from guards.core.verdict import Wait
 from guards.shared.argo.hooks import hook_names_in_call
 from guards.shared.argo.stages import Stage
 
-EXCUSED_PERIOD = timedelta(minutes=2)
+_EXCUSED_PERIOD = timedelta(minutes=2)
 """How much time is excused after a poll that finds a prepared machine not held.
 
 If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
 """
 
-CHECK_KEY_PREFIX = "check "  # of a health check's key in `RunState.suspected_hooks_by_wait`
+_CHECK_KEY_PREFIX = "check "  # of a health check's key in `RunState.suspected_hooks_by_wait`
 
 
 def with_preparations(poll: Poll) -> Poll:
@@ -120,7 +120,7 @@ def _update_hold(poll: Poll, machine_name: str, previous: Preparation) -> Prepar
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
         preparation,
-        hold_measured_since=now + EXCUSED_PERIOD if is_excused else now,
+        hold_measured_since=now + _EXCUSED_PERIOD if is_excused else now,
         needs_operator=preparation.is_exhausted and awaits_only_hooks,
     )
 
@@ -129,7 +129,7 @@ def note_preparation_delays(poll: Poll) -> RunState:
     """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
     now = poll.snapshot.server_time
     permits = outstanding_permits(poll.snapshot)
-    excused_until = [permit.granted_at + EXCUSED_PERIOD for permit in permits if permit.granted_at]
+    excused_until = [permit.granted_at + _EXCUSED_PERIOD for permit in permits if permit.granted_at]
     preparations = dict(poll.run_state.preparations)
     for machine_name, preparation in poll.run_state.preparations.items():
         start = max([preparation.hold_measured_since, *excused_until])
@@ -144,7 +144,7 @@ def preparation_poll_interval(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
     for preparation in poll.run_state.preparations.values():
         if preparation.needs_operator or not preparation.is_stale:
-            return EXCUSED_PERIOD / 2
+            return _EXCUSED_PERIOD / 2
     return timedelta.max
 
 
@@ -198,7 +198,7 @@ def _find_suspected_hooks(poll: Poll, preparations: dict[str, Preparation]) -> d
     The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     """
     previous_suspects = poll.run_state.suspected_hooks_by_wait
-    suspects = {key: hooks for key, hooks in previous_suspects.items() if key.startswith(CHECK_KEY_PREFIX)}
+    suspects = {key: hooks for key, hooks in previous_suspects.items() if key.startswith(_CHECK_KEY_PREFIX)}
 
     for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks_description if preparation.is_recent(poll.snapshot.server_time) else ""
@@ -214,7 +214,7 @@ def _remaining_suspects(poll: Poll) -> dict[str, str]:
     """Return the suspected hooks, except those whose check passes again. Checks that share a name must all pass."""
     readings = poll.snapshot.check_readings
     failing_names = {check.name for check, reading in readings.items() if reading.passing_since is None}
-    passing_keys = {CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
+    passing_keys = {_CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
     return {key: hooks for key, hooks in poll.run_state.suspected_hooks_by_wait.items() if key not in passing_keys}
 
 

@@ -31,7 +31,7 @@ from guards.core.run_state import RunState
 from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
 
-MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted
+_MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted
 
 MAX_LOST_MACHINES = 1
 """How many new machines in a row may fail or be deleted before creating another no longer counts as progress."""
@@ -93,7 +93,7 @@ def _describe_progress(poll: Poll, milestones: Mapping[str, Milestone], scope: S
             continue
         if not _is_replacement_loop(milestone, lost_machines_by_pool.get(milestone.pool_name, 0)):
             descriptions.append(description)
-    return join_truncated(descriptions, MAX_NAMED_EVENTS)
+    return join_truncated(descriptions, _MAX_NAMED_EVENTS)
 
 
 def _uninvolved_pool_names(poll: Poll, pools: Sequence[Pool]) -> set[str]:

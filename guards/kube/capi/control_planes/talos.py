@@ -25,7 +25,7 @@ from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 
-CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
+_CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,7 +42,7 @@ class TalosAdapter(Adapter):
     def read(self, control_plane: Object) -> ControlPlaneState:
         for field in self.required_reference_fields:
             require_str(control_plane, *self.infrastructure_path, field)
-        config = talos_fingerprints(get_dict(control_plane, *CONFIG_PATH))
+        config = talos_fingerprints(get_dict(control_plane, *_CONFIG_PATH))
         return ControlPlaneState(
             version=require_str(control_plane, *self.version_path),
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
@@ -77,7 +77,7 @@ TALOS = TalosAdapter(
     compares_origins=True,
     strategy_path=("spec", "rolloutStrategy"),
     infrastructure_path=("spec", "infrastructureTemplate"),
-    config_path=CONFIG_PATH,
+    config_path=_CONFIG_PATH,
     immutable_bootstrap=True,
     image="cluster-api-control-plane-talos-controller",
     gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0)), newest_release=(0, 5, 14)),

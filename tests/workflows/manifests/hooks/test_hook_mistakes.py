@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from guards.shared.argo.hooks import HOOK_INPUTS, Phase
-from tests.support.export.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, ROOT, by_name, written
+from tests.support.export.fixtures import REPOSITORY
+from tests.support.export.hooked import DRAIN, EXAMPLE, MINE, NOTIFY, by_name, written
 from workflows import Site, SiteError, export
 from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.manifests.hooks.values import SAMPLE_VALUES_BY_PHASE
@@ -181,7 +182,7 @@ def test_export_reports_the_warnings(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_ready_made_hooks_get_no_warning(tmp_path: Path) -> None:
-    source = (ROOT / "examples/hooks/silence.py").read_text()
+    source = (REPOSITORY / "examples/hooks/silence.py").read_text()
     hooks = {BEFORE: [MINE | {"python": "mine.py:create"}], AFTER: [MINE | {"python": "mine.py:expire"}]}
     assert said(tmp_path, source, hooks) == ""
 
