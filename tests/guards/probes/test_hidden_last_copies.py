@@ -4,10 +4,22 @@ import pytest
 
 from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration, encode_storage
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS, STORAGE_CLASS_ACCESS
+from guards.storage.unguarded.advice import question_remedies
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 from tests.guards.probes.test_informed_answers import CHECKED, FAST, advice, last_waiver
-from tests.guards.probes.test_unguarded import ALL, LINSTOR, LOCAL, LONGHORN, RULE, check, csi, linstor, waits
+from tests.guards.probes.test_unguarded import (
+    ALL,
+    LINSTOR,
+    LOCAL,
+    LONGHORN,
+    RULE,
+    check,
+    csi,
+    linstor,
+    questions,
+    waits,
+)
 from tests.guards.probes.test_unguarded import world as world
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, on, serve
 from workflows import Site
@@ -65,7 +77,7 @@ def test_check_without_a_line_guards_no_single_replica_of_linstor(world):
     assert waits(**CHECKED) == [f"{RULE}/{LINSTOR}"]
 
 
-@pytest.mark.parametrize(("year", "expected"), [(2024, []), (2026, UNKNOWN)])
+@pytest.mark.parametrize(("year", "expected"), [(2024, []), (2025, []), (2026, UNKNOWN)])
 def test_class_that_was_created_again_says_nothing_about_older_volumes(world, year, expected):
     world.claim("data", linstor(world, "fast", placementCount="2"))
     world.objects[VOLUMES, "pv-data"]["metadata"]["creationTimestamp"] = "2025-01-01T00:00:00Z"
@@ -76,9 +88,17 @@ def test_class_that_was_created_again_says_nothing_about_older_volumes(world, ye
 def test_waiver_for_an_unknown_count_does_not_cover_a_known_single_replica(world):
     world.claim("data", csi(LINSTOR) | FAST)
     assert UNKNOWN[0] in advice(OF_LINSTOR, **CHECKED)
+    assert "may not list" not in advice(OF_LINSTOR, **CHECKED)
     assert waits(OF_LINSTOR, waive=UNKNOWN[0], **CHECKED) == []
     world.storage_class("fast", LINSTOR, {})
     assert waits(OF_LINSTOR, waive=UNKNOWN[0], **CHECKED) == SINGLE
+
+
+def test_waiver_for_an_unknown_count_does_not_cover_a_single_replica_of_the_same_class(world):
+    driver = "pxd.portworx.com"
+    world.claim("a", csi(driver) | FAST)
+    world.claim("b", csi(driver, repl="1") | FAST)
+    assert waits(VolumeDeclaration(driver, check="copies"), waive=UNKNOWN[0], **CHECKED) == SINGLE
 
 
 def test_reader_without_the_right_holds_only_that_drivers_volumes_and_names_connect(world, monkeypatch):
@@ -106,6 +126,12 @@ def test_doctor_asks_for_the_right_that_connect_grants(world):
     (question,) = survey_volumes(world.account(grants - set(STORAGE_CLASS_ACCESS)), policy, ["workers"]).questions
     assert question.blocks_runs
     assert "connect" in question.remedies[0].text
+
+
+def test_advice_to_connect_has_no_command_unless_the_caller_knows_it(world):
+    world.claim("data", linstor(world, placementCount="2"))
+    (question,) = questions(world)
+    assert question_remedies(question, VolumePolicy())[0].command == ""
 
 
 def release(world, claim, spec, policy="Retain", phase="Released"):
@@ -143,6 +169,21 @@ def test_retained_volume_holds_until_it_is_deleted_waived_or_disposable(world, s
 def test_released_volume_without_data_on_a_machine_that_would_go_holds_nothing(world, source, policy):
     release(world, "photos", source, policy)
     assert waits(**ALL) == []
+
+
+def test_retained_volume_is_asked_about_apart_from_the_bound_ones_of_its_class(world):
+    world.claim("data", LOCAL_PATH | on("node-w-1"))
+    release(world, "photos", LOCAL_PATH | on("node-w-1"))
+    bound, retained = questions(world)
+    assert (bound.waiver_name, retained.waiver_name) == ("fast", "fast/released-node-local")
+    assert question_remedies(retained, VolumePolicy())[0].command == "kubectl delete persistentvolume old-photos"
+
+
+def test_retained_and_bound_volumes_of_a_storage_system_share_its_question(world):
+    world.claim("data", csi(LONGHORN, numberOfReplicas="3"))
+    release(world, "photos", csi(LONGHORN, numberOfReplicas="3"))
+    (question,) = questions(world)
+    assert len(question.volumes) == 2
 
 
 def test_retained_volume_holds_the_machine_that_has_lost_its_node(world):

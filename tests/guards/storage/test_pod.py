@@ -294,3 +294,21 @@ def test_step_watches_the_workflow_that_its_template_names(monkeypatch):
     with pytest.raises(pod.WorkflowFinished):
         pod.build_sleep({WORKFLOW_ENV_VAR: str(RUN)})(0)
     client().get.assert_called_once_with(WORKFLOW, "argo", "run")
+
+
+def test_workflow_is_read_again_only_after_a_whole_minute():
+    management = Mock(**{"get.return_value": workflow("Running")})
+    watcher = pod.WorkflowWatcher(management, RUN, Mock())
+    reads = []
+    for seconds in (0, 59, 1):
+        watcher.sleep(seconds)
+        reads.append(management.get.call_count)
+    assert reads == [1, 1, 2]
+
+
+def test_silent_management_cluster_delays_a_step_by_seconds_only(monkeypatch):
+    monkeypatch.setattr(pod, "connect", Mock())
+    monkeypatch.setattr(pod, "Client", client := Mock())
+    pod.build_sleep({WORKFLOW_ENV_VAR: str(RUN)})
+    _, limits = client.call_args.args
+    assert limits.total_seconds * limits.max_attempts <= 5

@@ -5,7 +5,22 @@ from hashlib import sha256
 import pytest
 
 from guards.shared.preconditions import validate_waiver
-from tests.support.applications import MEANWHILE, NEW, OLD, OTHER, app, down, losses, pending, up
+from guards.workloads.controllers import without_node
+from guards.workloads.needs import read_node_requirements
+from tests.support.applications import (
+    MEANWHILE,
+    NEW,
+    OLD,
+    OTHER,
+    affinity,
+    app,
+    down,
+    losses,
+    pending,
+    requesting,
+    term,
+    up,
+)
 from tests.support.workloads import HOSTNAME, node
 
 OWNER = {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "name": "rook-ceph", "uid": "1", "controller": True}
@@ -80,3 +95,32 @@ def test_waiver_can_name_the_node_or_stand_for_it(name):
 def test_waiver_for_every_node_covers_no_other_workload(name):
     before, after = (app("Deployment", state, name=name) for state in (up(OLD), pending()))
     assert losses(before, after, waivers=("workload/shop/exporter-NODE",)) == [f"shop/{name}"]
+
+
+def test_name_can_have_the_nodes_name_where_its_hostname_label_differs():
+    nodes = node(OLD, {HOSTNAME: "rack-1"}), node(NEW, {HOSTNAME: "rack-2"})
+    before, leftover = (pinned(f"exporter-{OLD}", "rack-1", state) for state in (up(OLD), pending()))
+    assert losses(before, leftover + pinned(f"exporter-{NEW}", "rack-2", up(NEW)), *nodes) == []
+
+
+def test_leftover_does_not_hide_a_broken_deployment_after_it():
+    after = exporter("bad-node", pending(), created=MEANWHILE) + NAMESAKE
+    after += pinned("osd-3", NEW, down(NEW), created=MEANWHILE)
+    assert losses(pinned("osd-0", OLD, up(OLD)), after) == ["shop/osd-3"]
+
+
+def test_node_whose_name_contains_that_of_another_is_replaced_whole():
+    assert without_node("exporter-big-w-1", "w-1", "big-w-1") == "exporter-NODE"
+
+
+@pytest.mark.parametrize(("hostnames", "expected"), [([OLD], OLD), ([OLD, OTHER], "")])
+def test_only_a_single_hostname_pins_a_pod(hostnames, expected):
+    spec = {"affinity": affinity([term(HOSTNAME, "In", *hostnames)])}
+    assert read_node_requirements(spec).pinned_hostname == expected
+
+
+def test_label_and_resource_keep_a_nodes_name_in_their_waivers():
+    key = f"example.org/disk-{OLD}"
+    needs = {"nodeSelector": {key: "yes"}, "containers": requesting(key)}
+    before, after = (app("Deployment", up(name), **needs) for name in (OLD, OTHER))
+    assert losses(before, after, node(OLD, {key: "yes"}, {key: "1"})) == [f"label/{key}", f"resource/{key}"]

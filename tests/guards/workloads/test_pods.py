@@ -55,10 +55,12 @@ def test_pod_may_await_a_volume_while_no_container_has_started():
     [
         pytest.param(0, 1, 60, 3, True, id="one restart"),
         pytest.param(4, 5, 60, 3, True, id="one restart after those of the startup"),
+        pytest.param(4, 4, 60, 3, True, id="only those of the startup"),
         pytest.param(4, 6, 60, 50, False, id="two restarts"),
         pytest.param(0, 2, 60, 599, False, id="outlasted its last run, but not the back-off"),
         pytest.param(0, 2, 60, 600, True, id="recovered"),
         pytest.param(0, 2, 900, 800, False, id="lives for a quarter of an hour"),
+        pytest.param(0, 2, 900, 919, False, id="barely outlasted such a run"),
         pytest.param(0, 2, 900, 920, True, id="outlasted such a run"),
         pytest.param(0, 9, 1800, 3, True, id="one restart, and others long ago"),
         pytest.param(5, 2, 60, 50, False, id="recreated pod"),
@@ -82,3 +84,9 @@ def test_init_container_that_has_completed_after_restarts_is_no_crash():
     done = {"name": "init", "ready": True, "restartCount": 3, "state": {"terminated": {"exitCode": 0}}}
     item["status"]["initContainerStatuses"] = [done]
     assert read_pod(item, AFTER, {}).is_healthy
+
+
+def test_container_that_waits_after_repeated_crashes_keeps_the_kubelets_reason():
+    _, item = app("DaemonSet", down(NEW))
+    item["status"]["containerStatuses"][0]["restartCount"] = 3
+    assert read_pod(item, AFTER, {}).unhealthy_reason == "container main: CrashLoopBackOff"

@@ -78,3 +78,21 @@ def test_component_that_was_not_seen_is_required_if_a_peer_has_it(case):
     comparison = BaselineComparison(WorkloadBaseline(node_name=OLD, read_at=AFTER, workloads=(scheduler,)), NEW, AFTER)
     reader = WorkloadReader(Listing([node(NEW), *pods]), AFTER)
     assert len(find_regressions(reader, comparison, VolumePolicy())) == expected
+
+
+@pytest.mark.parametrize(("owner_uid", "expected"), [("new", []), ("old", ["kube-system/haproxy"]), ("", [])])
+def test_mirror_pod_of_an_earlier_node_with_the_same_name_does_not_count(owner_uid, expected):
+    successor = node(OLD)
+    successor["metadata"]["uid"] = "new"
+    (pod,) = static_pod(up(OLD))
+    if owner_uid:
+        pod["metadata"]["ownerReferences"][0]["uid"] = owner_uid
+    else:
+        del pod["metadata"]["ownerReferences"]
+    assert losses(BEFORE, [pod], new=successor) == expected
+
+
+def test_absent_static_pod_leads_to_its_node():
+    (regression,) = compare(BEFORE, [])
+    (remedy,) = regression.remedies
+    assert remedy.command.endswith(f"describe node {NEW}")

@@ -173,6 +173,30 @@ def test_second_look_covers_only_daemon_sets_and_static_pods():
         assert watched.run(10).is_passing is is_passing
 
 
+def test_reading_has_the_restarts_of_daemon_sets_but_not_of_deployments():
+    state = restarted(NEW, AFTER, count=4)
+    watched = Watched([node(NEW), *app("DaemonSet", state), *app("Deployment", state, name="shop")])
+    assert watched.run(0).restart_counts == {"shop/web-0/main": 4}
+
+
+@pytest.mark.parametrize(("earlier_count", "is_passing"), [(3, True), (2, False)])
+def test_second_look_counts_the_restarts_since_the_node_passed(earlier_count, is_passing):
+    watched = Watched([node(NEW), *app("DaemonSet", restarted(NEW, AFTER, count=4))])
+    watched.comparison = replace(watched.comparison, restart_counts={"shop/web-0/main": earlier_count})
+    watched.monitor.ask(WorkloadQueries(comparisons=(watched.comparison,)))
+    assert watched.run(0).is_passing is is_passing
+
+
+def test_further_regression_wakes_the_run():
+    watched = Watched([*BROKEN, *app("DaemonSet", up(NEW), name="dns")])
+    before = baseline([*app("DaemonSet", up(OLD)), *app("DaemonSet", up(OLD), name="dns")])
+    watched.monitor.ask(WorkloadQueries(comparisons=(BaselineComparison(before, NEW, AFTER),)))
+    watched.run(0)
+    watched.objects = [*BROKEN, *app("DaemonSet", down(NEW), name="dns")]
+    watched.run(5)
+    assert watched.wakes == [AFTER, AFTER + timedelta(seconds=5)]
+
+
 @pytest.mark.parametrize(("error", "reads"), [(None, 3), (Unreachable("refused"), 7)])
 def test_failed_baseline_is_retried_sooner_and_forgotten_when_withdrawn(error, reads):
     watched = Watched(WORKING)
@@ -189,6 +213,14 @@ def test_missing_kubeconfig_is_reported_with_the_command_that_stores_it():
     watched = Watched(WORKING)
     watched.monitor.session_factory = make_session_factory(watched.monitor.parameters, lambda secret, key: None)
     assert watched.run(0).error.endswith("is missing; `capi-rollout connect` stores it")
+
+
+def test_baseline_says_that_the_kubeconfig_is_missing():
+    watched = Watched(WORKING)
+    watched.monitor.session_factory = make_session_factory(watched.monitor.parameters, lambda secret, key: None)
+    watched.monitor.ask(WorkloadQueries((NEW,)))
+    watched.run(0)
+    assert watched.monitor.readings().baselines[NEW].lacks_kubeconfig
 
 
 def test_message_of_a_bug_is_marked_as_an_internal_error():

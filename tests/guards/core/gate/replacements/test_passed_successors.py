@@ -1,0 +1,139 @@
+"""Successors that have passed their comparison, and are still watched. Here, w-3 has replaced w-0."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.gate import commands
+from guards.core.gate.replacements.baselines import (
+    build_comparison,
+    second_look_waits,
+    watched_records,
+    with_passed_records,
+)
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
+from guards.core.invariants.check import find_permit_violations
+from guards.core.replacements import ReplacementRecords
+from guards.core.workloads import WorkloadReadings
+from tests.guards.core.gate.replacements.test_workload_rules import FAILING, RECORD, WEB, reading
+from tests.support.core.builders import after
+from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_snapshot
+
+PASSED = replace(RECORD, passed_at=after(-600))
+DAY = 86_400
+
+
+def watching(answer=None, passed=(PASSED,), **facts):
+    """Return a poll with these closed records, and this answer to the comparison of w-3."""
+    poll = make_poll(**{"w": "old old new", "preconditions": "workloads"} | facts)
+    gate = poll.snapshot.gate
+    poll = with_gate(poll, replace(gate, records=replace(gate.records, passed=tuple(passed))))
+    answers = {build_comparison(poll, PASSED): answer} if answer else {}
+    return with_snapshot(poll, workload_readings=WorkloadReadings(comparisons=answers))
+
+
+def updated(poll, *open_records):
+    return with_passed_records(poll, replace(poll.snapshot.gate.records, replacements=open_records), [])
+
+
+@pytest.mark.parametrize(("seconds_left", "is_watched"), [(1, True), (0, False)])
+def test_watch_ends_at_its_time(seconds_left, is_watched):
+    poll = watching(passed=[replace(PASSED, watched_until=after(seconds_left))])
+    assert bool(watched_records(poll)) is is_watched
+
+
+def test_successor_that_is_being_replaced_is_no_longer_watched():
+    assert watched_records(watching(records=[record("w", "w-3")])) == []
+
+
+@pytest.mark.parametrize(
+    ("answer", "is_reopened"),
+    **cases({
+        "broken for 30 s": (FAILING, True),
+        "broken for 29 s": (reading(lasted=29, regressions=(WEB,)), False),
+        "working": (reading(), False),
+    }),
+)  # fmt: skip
+def test_record_opens_again_if_its_successor_stays_broken(answer, is_reopened):
+    records = updated(watching(answer))
+    messages = [each.wait_message for each in records.replacements]
+    assert messages == (["the workloads of w-3 (failing)"] if is_reopened else [])
+    assert bool(records.passed) is not is_reopened
+
+
+@pytest.mark.parametrize(
+    ("workers", "open_records", "watched_until"),
+    **cases({
+        "finished": ("new new new", [], after(DAY)),
+        "a machine is outdated": ("old new new", [], None),
+        "a replacement is open": ("new new new", [record("cp", "cp-3")], None),
+    }),
+)  # fmt: skip
+def test_last_day_of_the_watch_begins_when_the_rollout_is_finished(workers, open_records, watched_until):
+    (kept,) = updated(watching(w=workers), *open_records).passed
+    assert kept.watched_until == watched_until
+
+
+def test_closed_record_has_passed_its_checks_and_waits_for_nothing():
+    poll = watching(reading())
+    (kept,) = with_passed_records(poll, ReplacementRecords(), [replace(PASSED, name="w-9", wait_message="a")]).passed[
+        1:
+    ]
+    assert (kept.has_passed_checks, kept.wait_message) == (True, "")
+
+
+def test_faster_pool_does_not_push_out_the_last_two_successors_of_an_unfinished_one():
+    successors = ["w-1", "w-2", "w-3", "x-1", "x-2", "x-3"]
+    passed = [
+        replace(PASSED, name=f"before-{name}", pool_key=f"workers/{name[0]}", successor_name=name, passed_at=after(age))
+        for age, name in enumerate(successors, start=-600)
+    ]
+    poll = watching(passed=passed, w="new new new old", w_pool={"replicas": 4}, x="new new new")
+    assert [each.successor_name for each in updated(poll).passed] == ["w-2", "w-3", "x-2", "x-3"]
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    **cases({
+        "working": (reading(50), []),
+        "outdated": (reading(51), [("baseline", ROUTINE_WAIT_KEY, "")]),
+        "broken": (FAILING, [("workload", ROUTINE_WAIT_KEY, "the workloads of w-3")]),
+    }),
+)  # fmt: skip
+def test_next_permit_needs_a_current_result(answer, expected):
+    waits = second_look_waits(watching(answer), PASSED)
+    assert [(wait.rule, wait.key, wait.awaited_description) for wait in waits] == expected
+
+
+def test_unreadable_successor_shows_the_error_and_offers_to_connect():
+    poll = watching(reading(error="401"))
+    (wait,) = second_look_waits(poll, PASSED)
+    assert (wait.key, wait.detail, wait.remedies[0].command) == ("w-3", "401", commands.cli(poll, "connect"))
+
+
+def violated(poll, new):
+    gate = replace(poll.snapshot.gate, permits=(new,))
+    return {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, new)}
+
+
+@pytest.mark.parametrize(("answer", "expected"), [(FAILING, {"replacement"}), (reading(), set())])
+def test_second_check_refuses_a_working_machine_while_a_passed_successor_is_broken(answer, expected):
+    assert violated(watching(answer), permit("w-old", 1)) == expected
+
+
+def test_second_check_allows_a_machine_that_is_down_beside_a_broken_successor():
+    assert violated(watching(FAILING, w="old+broken old new"), permit("w-old", 1)) == set()
+
+
+def test_second_check_allows_the_broken_successor_itself():
+    assert violated(watching(FAILING, w="new new old"), permit("w-old", 0)) == set()
+
+
+def test_second_check_allows_the_retry_of_a_named_successor_beside_a_broken_one():
+    poll = watching(FAILING, w="old new new", records=[record("w", "w-1")], repair_machines="w-1")
+    assert violated(poll, permit("w-old", 0)) == set()
+
+
+def test_second_check_ignores_a_failing_comparison_of_another_node():
+    poll = watching(FAILING, passed=[replace(PASSED, successor_name="cp-3", pool_key=record("cp").pool_key)])
+    assert violated(poll, permit("w-old", 1)) == set()
