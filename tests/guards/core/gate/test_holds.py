@@ -13,7 +13,7 @@ from guards.core.gate.holds.order import template_change_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Ready
-from guards.core.observations import PinnedPool
+from guards.core.observations import PinnedPool, Stop, WorkflowState
 from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import WORKERS
@@ -106,6 +106,16 @@ def test_blocker_such_as_a_paused_cluster_withholds_the_permit_even_for_a_machin
     state, expected, workers
 ):
     check("w", {"w": workers} | state, expected)
+
+
+STOPPED = {"run_state": {"workflow": WorkflowState(earlier_stop=Stop(scopes=(WORKERS,)))}}
+
+
+@pytest.mark.parametrize(
+    ("named", "expected"), [("w-1", None), ("w-2", ("stopped", f"start a run if you want the rollout: {SUBMIT}"))]
+)
+def test_stopped_pool_gives_up_only_a_machine_that_an_operator_has_named(named, expected):
+    check("w", {"w": BROKEN, "repairMachines": named} | STOPPED, expected)
 
 
 SICK = {"etcd_healthy": False}

@@ -1,5 +1,7 @@
 """When an operator is asked to reboot a freed host, or to leave it alone."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.freed import HostStage
@@ -77,6 +79,21 @@ def test_spare_host_pages_only_if_it_returned_or_holds_data(freed, pages) -> Non
     assert "powercycle" in finding.remedies[-1].command
     assert advice.urgent_spare_host_findings(poll) == ([finding] if pages else [])
     assert advice.host_waits(poll) == advice.host_remedies(poll) == []
+
+
+UNREAD = (replace(RISK, is_failed_read=True),)
+
+
+def test_failed_read_does_not_page_at_once() -> None:
+    (wait,) = advice.host_waits(poll_with(host(storage_risks=UNREAD), **STORAGE))
+    assert (wait.urgent, wait.is_failed_read) == (False, True)
+
+
+@pytest.mark.parametrize(("seconds", "count"), [(1799, 1), (1800, 2)])
+def test_spare_host_that_awaits_a_read_pages_only_once_it_is_stuck(seconds, count) -> None:
+    unread = host(storage_risks=UNREAD, stage_since=after(-seconds))
+    poll = poll_with(unread, host(RETURNED, 7), w="new new", **STORAGE)
+    assert len(advice.urgent_spare_host_findings(poll)) == count
 
 
 TO_KEEP = {

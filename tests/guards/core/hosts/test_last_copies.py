@@ -47,6 +47,11 @@ def test_missing_heartbeat_is_a_risk_with_only_lossless_remedies() -> None:
     assert not last_copies.heartbeat_risks(poll_with(silent="w-1", **OBSERVER), host())
 
 
+def test_unreadable_heartbeats_are_a_failed_read() -> None:
+    (risk,) = last_copies.heartbeat_risks(with_snapshot(poll_with(), heartbeats=heartbeats(error="401")), host())
+    assert risk.is_failed_read
+
+
 def test_first_heartbeats_delay_the_reboot_but_need_no_operator() -> None:
     poll = with_snapshot(poll_with(), heartbeats=replace(heartbeats(), read_at=None))
     assert last_copies.missing_heartbeat_message(poll, host())

@@ -9,7 +9,7 @@ from guards.core.hosts import tracking
 from guards.core.poll import Poll
 from guards.core.replacements import Cause
 from tests.support.core.builders import LONG_AGO, NOON, WORKERS, after
-from tests.support.gate.polls import NEW, OLD, cases, permit, record, sets, with_machine, with_snapshot
+from tests.support.gate.polls import NEW, OLD, cases, override, permit, record, sets, with_machine, with_snapshot
 from tests.support.hosts.polls import ANSWER, RELEASED_SERVER, host, poll_with
 
 IN_USE, LEFT, RELEASED, REBOOTED, _, WIPING = HostStage
@@ -84,6 +84,11 @@ VANISHED = {
     "a permit names another machine": (SUCCESSOR | {"permits": [permit("cp-1")]}, False),
     "granted since the successor was next": (SUCCESSOR | {"permits": [FRESH]}, True),
     "granted before the successor was next": (SUCCESSOR | {"permits": [replace(FRESH, granted_at=LONG_AGO)]}, False),
+    "granted at an unknown time": (SUCCESSOR | {"permits": [replace(FRESH, granted_at=None)]}, False),
+    "for another pool": (
+        SUCCESSOR | {"x": OLD, "permits": [replace(permit("x-old", 2), granted_at=NOON)]},
+        False,
+    ),
     "valid permit": ({"permits": [permit("w-0")]}, True),
     "just revoked": ({"permits": [permit("w-0", revoked=79)]}, True),
     "revoked": ({"permits": [permit("w-0", revoked=80)]}, False),
@@ -92,6 +97,14 @@ VANISHED = {
     "valid for its set": ({"permits": [permit("w-old", 2)]}, True),
     "revoked for its set": ({"permits": [permit("w-old", 2, revoked=80)]}, False),
     "used by its set": ({"permits": [permit("w-old", 2, revoked=80)], "w_pool": sets(0, 3, generation=2)}, True),
+    "its set may have used an override": (
+        {
+            "permits": [permit("w-old", 2, revoked=80)],
+            "overrides": [override("MachineSet", "w-old", generation=1, min_replicas=2)],
+            "w_pool": sets(0, 3, generation=2),
+        },
+        False,
+    ),
 }
 
 

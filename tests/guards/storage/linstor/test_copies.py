@@ -355,6 +355,17 @@ def test_snapshot_on_a_node_that_is_not_ready_is_no_copy(linstor, db, held):
     assert held() == {"c pvc-db/monday"}
 
 
+def setup_remedies(client):
+    holds = [hold for hold in copies_of(WIPED, client).node_holds if hold.rule == "storage-setup"]
+    return next(hold.remedies for hold in holds if hold.waiver_name == "apps/db")
+
+
+@pytest.mark.parametrize(("count", "offered"), [(1, False), (2, True)])
+def test_trimming_is_offered_only_if_it_leaves_two_replicas(db, client, count, offered):
+    db.replicas["c"], db.place_count = Replica(), count
+    assert any("trimmed" in remedy.text for remedy in setup_remedies(client)) is offered
+
+
 def test_count_is_not_to_be_raised_while_a_second_replica_synchronises(db, client):
     db.place_count, db.replicas["b"].states = 1, ["Inconsistent"]
     assert "resource list" in copies_of(WIPED, client).node_holds[0].remedies[0].command

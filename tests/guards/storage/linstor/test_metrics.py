@@ -126,6 +126,13 @@ def test_unknown_count_holds_the_nodes_of_that_volume(linstor, client, fields):
     assert holds(client, "storage-setup") == holds(client, "last-copy") == {f"d {name}"}
 
 
+def test_unknown_count_of_two_replicas_is_to_be_set_to_two(linstor, client):
+    linstor.require_tls()
+    linstor.volume("x", "c", "d", parameters={"nodeList": "c d"})
+    hold = next(hold for hold in copies_of(WIPED, client).node_holds if hold.waiver_name == "apps/x")
+    assert "--place-count 2" in " ".join(hold.remedies[-1].commands)
+
+
 def test_bound_volume_without_a_series_holds_every_node_with_disks(linstor, client):
     linstor.require_tls()
     linstor.volume("x", place_count=2)

@@ -69,6 +69,7 @@ def test_anything_but_a_fresh_heartbeat_withholds_permits_and_success(poll, caus
     assert (wait,) == final_heartbeat_waits(poll)
     assert cause in wait.text
     assert is_heartbeat_failure(wait) == needs_a_person
+    assert wait.is_failed_read == ("cannot be read" in cause)
     assert wait.urgent is False
     assert (" patch secret " in wait.finding.text_with_remedies) == needs_a_person
 

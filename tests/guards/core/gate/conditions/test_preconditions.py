@@ -513,3 +513,11 @@ def test_failure_does_not_block_dropping_an_unfilled_replica():
     (removal,) = predict_removals(poll, pool)
     assert removal.machines == ()
     assert list(precondition_waits(poll, pool, removal)) == []
+
+
+@pytest.mark.parametrize(("status", "is_failed_read"), [(Status.FAILED, False), (Status.UNKNOWN, True)])
+def test_unknown_outcome_is_a_failed_read(status, is_failed_read):
+    poll = probed(failed("w", status=status), w=OLD)
+    pool = pool_of(poll, "w")
+    (wait,) = precondition_waits(poll, pool, predict_removals(poll, pool)[0])
+    assert wait.is_failed_read is is_failed_read

@@ -75,3 +75,9 @@ def test_machine_without_a_node_is_skipped_and_hides_no_volume_of_another():
     poll = with_volumes(volume("w-1"), volume("w-2"), w="old+nodeless old old")
     machines = [machine_of(poll, "w-1"), machine_of(poll, "w-2")]
     assert data_loss_outcomes(poll, pool_of(poll, "w"), machines) == [volume("w-2")]
+
+
+@pytest.mark.parametrize(("status", "is_failed_read"), [(Status.FAILED, False), (Status.UNKNOWN, True)])
+def test_unchecked_volume_is_a_failed_read(status, is_failed_read):
+    (wait,) = waits(with_volumes(volume(status=status), preconditions="localVolumes"))
+    assert wait.is_failed_read is is_failed_read

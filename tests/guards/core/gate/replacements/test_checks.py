@@ -174,3 +174,9 @@ def test_every_wait_for_a_health_check_says_which_check_is_awaited(reading: Chec
     wait = find_check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1")
     assert wait is not None
     assert wait.awaited_description == "check ceph"
+
+
+@pytest.mark.parametrize("is_failed_read", [True, False])
+def test_wait_says_whether_the_check_failed_or_could_not_be_read(is_failed_read: bool) -> None:
+    reading = replace(FAILING, is_failed_read=is_failed_read)
+    assert find_check_wait(make_poll(checks={CEPH: reading}), CEPH, None, "w-1").is_failed_read is is_failed_read

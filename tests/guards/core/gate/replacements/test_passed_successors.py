@@ -12,12 +12,20 @@ from guards.core.gate.replacements.baselines import (
     with_passed_records,
 )
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
+from guards.core.gate.replacements.records import current_records
 from guards.core.invariants.check import find_permit_violations
 from guards.core.replacements import ReplacementRecords
 from guards.core.workloads import WorkloadReadings
-from tests.guards.core.gate.replacements.test_workload_rules import FAILING, RECORD, WEB, reading
+from tests.guards.core.gate.replacements.test_workload_rules import (
+    FAILING,
+    RECORD,
+    WEB,
+    compared,
+    reading,
+    waits_before,
+)
 from tests.support.core.builders import after
-from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_snapshot
+from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_machine, with_snapshot
 
 PASSED = replace(RECORD, passed_at=after(-600))
 DAY = 86_400
@@ -109,6 +117,27 @@ def test_unreadable_successor_shows_the_error_and_offers_to_connect():
     poll = watching(reading(error="401"))
     (wait,) = second_look_waits(poll, PASSED)
     assert (wait.key, wait.detail, wait.remedies[0].command) == ("w-3", "401", commands.cli(poll, "connect"))
+
+
+@pytest.mark.parametrize(("enforce", "names"), [(True, ["w-0"]), (False, [])])
+def test_only_an_enforcing_run_watches_a_successor_that_has_passed(enforce, names):
+    assert [each.name for each in current_records(compared(reading(), enforce=enforce)).passed] == names
+
+
+def after_a_revert(poll):
+    """Return the poll with w-1 as the only machine from before the reverted commit."""
+    return with_machine(with_machine(poll, "w-2", created_at=after(-7200)), "w-3", created_at=after(-3600))
+
+
+@pytest.mark.parametrize(("name", "is_held"), [("w-3", False), ("w-2", True)])
+def test_revert_may_take_a_watched_successor_without_a_current_result(name, is_held):
+    assert bool(waits_before(after_a_revert(watching(w="new old old")), name)) is is_held
+
+
+def test_revert_may_take_a_successor_that_has_passed_before_the_broken_one():
+    earlier = replace(PASSED, name="w-9", successor_name="w-2")
+    poll = watching(passed=[earlier], w="new old old", records=[RECORD])
+    assert waits_before(after_a_revert(poll), "w-2") == []
 
 
 def violated(poll, new):

@@ -8,7 +8,14 @@ import pytest
 
 from guards.core.explain.gate_summary import hidden_workload_findings
 from guards.core.gate import commands
-from guards.core.gate.conditions.workloads import baseline_waits, is_baseline_unreadable, needs_baseline, workload_waits
+from guards.core.gate.conditions.workloads import (
+    baseline_waits,
+    find_broken_workloads,
+    is_baseline_unreadable,
+    needs_baseline,
+    workload_waits,
+)
+from guards.core.gate.machines.health import is_reverted
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
@@ -53,6 +60,7 @@ from tests.support.gate.polls import (
     SOAK,
     cases,
     machine_of,
+    machine_set,
     make_poll,
     permit,
     pool_of,
@@ -200,6 +208,25 @@ def test_failed_comparison_shows_its_error_and_offers_to_connect():
     assert (wait.detail, wait.remedies[0].command) == ("401", commands.cli(poll, "connect"))
 
 
+@pytest.mark.parametrize(("pool", "offers_revert"), [("cp", True), ("w", False)])
+def test_only_a_new_control_plane_machine_can_be_why_the_cluster_cannot_be_read(pool, offers_revert):
+    replacement = replace(RECORD, pool_key=record(pool).pool_key)
+    poll = compared(reading(error="refused"))
+    (wait,) = comparison_waits(poll, replacement)
+    assert (REVERT_COMMIT_REMEDY in wait.remedies) is offers_revert
+
+
+def test_broken_workloads_name_their_pool_even_after_a_record_without_a_baseline():
+    poll = compared(FAILING, cp="new new", records=[record("cp"), RECORD])
+    assert find_broken_workloads(poll)["w-3"].pool == "MachineDeployment w"
+
+
+@pytest.mark.parametrize(("earlier_set", "expected"), [("w-new", True), ("w-older", False)])
+def test_machine_is_reverted_if_an_earlier_machine_set_is_up_to_date_again(earlier_set, expected):
+    poll = make_poll(w=OLD, w_pool={"machine_sets": (machine_set(earlier_set, 0), machine_set("w-old", 3))})
+    assert is_reverted(poll, pool_of(poll, "w"), machine_of(poll, "w-1")) is expected
+
+
 def test_neither_a_repair_nor_the_successor_itself_is_held():
     assert waits_before(compared(FAILING, w="broken old new"), "w-1", Loss.BROKEN) == []
     assert waits_before(compared(FAILING), "w-3") == []
@@ -283,6 +310,7 @@ def test_each_machine_waits_for_its_baseline():
     failed, pending = baseline_waits(poll, both)
     assert (failed.key, failed.detail, failed.remedies[0].command) == ("w-1", "401", commands.cli(poll, "connect"))
     assert (is_baseline_unreadable(failed), is_baseline_unreadable(pending)) == (True, False)
+    assert (failed.is_failed_read, pending.is_failed_read) == (True, False)
     assert list(baseline_waits(with_read(poll), both)) == [pending]
 
 
@@ -397,3 +425,8 @@ def test_control_plane_baseline_of_an_earlier_release_gains_the_components_once(
     *added, kept = migrated.workload_baseline.workloads
     assert ([workload.name for workload in added], (kept,)) == (list(CONTROL_PLANE_COMPONENTS), BASELINE.workloads)
     assert with_baseline(poll, migrated) == migrated
+
+
+def test_baseline_that_stands_in_for_an_unread_one_has_whole_seconds_like_a_stored_one():
+    begun = replace(record("cp"), opened_at=after(-0.5))
+    assert with_baseline(compared(), begun).workload_baseline.read_at == after(-1)
