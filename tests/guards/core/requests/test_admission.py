@@ -3,12 +3,13 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate import commands
-from guards.core.request_record import Ending, Origin, RequestRecord
+from guards.core.request_record import Ending, Origin, RequestRecord, with_stop
 from guards.core.requests.admission import (
     decline_unrequested_run,
     record_admitted_run,
     record_declined_run,
     refuse_outdated_backstop_run,
+    refuse_run_of_older_workflow,
 )
 from guards.core.requests.continuation import next_run_name
 from guards.parameters import Scope
@@ -164,3 +165,28 @@ def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
 def test_stop_declines_only_a_run_that_was_created_before_it(created, is_declined):
     stopped = replace(OLDER, stopped_at=after(-3600))
     assert bool(verdict(record=stopped, run=replace(EVENT, created_at=after(created)))) is is_declined
+
+
+@pytest.mark.parametrize(
+    ("workflow_created", "run_created", "scope", "is_refused"),
+    [
+        (-90, -30, Scope.ALL, True),
+        (-60, -60, Scope.ALL, True),
+        (-59, -30, Scope.ALL, False),
+        (-90, -61, Scope.ALL, False),
+        (-90, -30, CP, False),
+    ],
+)
+def test_a_workflow_from_before_a_stop_starts_no_run_of_the_stopped_pool(
+    workflow_created, run_created, scope, is_refused
+):
+    state = seen("w-1")
+    stopped = with_stop(recorded(), after(-60), state)
+    run = submission(Origin.OWN_WORKFLOW, "child", age=-run_created)
+    result = refuse_run_of_older_workflow(polled(state, scope=scope), stopped, run, after(workflow_created))
+    assert (result and result.findings[0].rule) == ("stopped" if is_refused else None)
+
+
+def test_a_declined_event_records_no_failure_while_a_stop_holds_all_work():
+    record = replace(with_stop(OLDER, after(-60), seen()), run_ending=Ending.SUCCEEDED)
+    assert record_declined_run(polled(tcpGeneration="2"), record, EVENT).run_ending is Ending.SUCCEEDED

@@ -114,3 +114,9 @@ def test_work_that_waits_anew_gets_another_name():
     assert next_run_name(seen(), CLOSED, parameters()) != next_run_name(
         seen(), replace(CLOSED, waiting_since=NOON), parameters()
     )
+
+
+def test_a_watching_run_has_the_same_name_whether_or_not_the_other_scope_was_read():
+    own_pools = replace(seen(), pools=seen().pools_in_scope(WORKERS))
+    watching = parameters(scope=WORKERS)
+    assert next_run_name(seen(), recorded(), watching) == next_run_name(own_pools, recorded(), watching)

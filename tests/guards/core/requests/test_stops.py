@@ -5,12 +5,28 @@ from dataclasses import replace
 import pytest
 
 from guards.core.model import Topology
-from guards.core.request_record import Origin, stopped_pools, with_current_specs, with_stop
-from guards.core.requests.stops import record_passed_preflight, stop_binding
+from guards.core.request_record import (
+    Ending,
+    Origin,
+    RequestRecord,
+    stopped_pools,
+    with_current_specs,
+    with_request,
+    with_stop,
+    without_stop,
+)
+from guards.core.requests.stops import (
+    describe_stop,
+    held_pools,
+    is_all_work_stopped,
+    record_passed_preflight,
+    stop_binding,
+)
 from guards.kube.capi.fingerprints import kubeadm_config_hash
 from guards.parameters import Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after
 from tests.support.core.requests import polled, recorded, seen
+from tests.support.gate.polls import make_poll
 
 
 def stopped_names(record, state=None):
@@ -64,7 +80,14 @@ def test_which_runs_a_stop_binds(record, arguments, is_bound):
 
 @pytest.mark.parametrize(
     ("template", "edits", "changed", "is_stopped"),
-    [("b", 1, -10, False), ("b", 1, -90, True), ("b", 2, -10, True), ("a", 1, -10, True), ("b", 1, 10, True)],
+    [
+        ("b", 1, -10, False),
+        ("b", 1, -90, True),
+        ("b", 2, -10, True),
+        ("a", 1, -10, True),
+        ("b", 1, 10, True),
+        ("b", 1, 0, False),
+    ],
 )
 def test_a_stop_that_is_noticed_late_spares_only_a_spec_that_is_certainly_newer(template, edits, changed, is_stopped):
     generation = seen().pools[1].generation + edits
@@ -102,3 +125,37 @@ def test_kubeadm_defaults_that_are_written_out_are_no_new_spec(config_format, po
     node = {"nodeRegistration": {"imagePullPolicy": policy}}
     config = {"format": config_format, "initConfiguration": node, "joinConfiguration": node}
     assert (kubeadm_config_hash(config) == kubeadm_config_hash({})) is is_same
+
+
+def test_a_stop_without_a_request_holds_every_pool():
+    assert stopped_names(with_stop(RequestRecord(), NOON, seen())) == ["cp", "w"]
+
+
+def test_the_stop_of_an_earlier_release_outlasts_the_next_request():
+    assert stopped_names(with_request(recorded(Ending.STOPPED), seen(), None)) == ["cp", "w"]
+
+
+def test_a_stop_at_any_spec_ends_for_one_scope_only():
+    assert stopped_names(without_stop(with_stop(recorded(), NOON), seen(), CP)) == ["w"]
+
+
+def test_a_stop_holds_the_removal_of_a_surplus_control_plane_machine():
+    poll = make_poll(cp="new new new new")
+    assert [pool.scope for pool in held_pools(poll, with_stop(recorded(), NOON))] == [CP]
+
+
+@pytest.mark.parametrize(("reasons", "is_all_stopped"), [((), True), (("generation 3 is not observed",), False)])
+def test_a_spec_that_its_controller_has_not_seen_may_be_work(reasons, is_all_stopped):
+    state = seen("w-1")
+    record = without_stop(with_stop(recorded(), NOON, state), state, CP)
+    control_plane, workers = state.pools
+    state = replace(state, pools=(replace(control_plane, unknown_state_reasons=reasons), workers))
+    assert is_all_work_stopped(polled(state), record) is is_all_stopped
+
+
+def test_a_stopped_control_plane_is_named_with_the_pools_that_wait_for_it():
+    record = without_stop(with_stop(recorded(), NOON, seen()), seen(), WORKERS)
+    assert describe_stop(polled(), record) == (
+        "the rollout of TalosControlPlane homelab-cp was stopped at 2026-01-01 12:00 UTC, "
+        "and MachineDeployment homelab-workers must wait for the control plane"
+    )
