@@ -28,3 +28,10 @@ def test_run_is_refused_if_the_crd_cannot_store_the_successors_that_have_passed(
     lab = WithWorkloads("w")
     assert "apply gate-crd.yaml" in lab.run(60).sentence
     assert lab.removed == []
+
+
+@pytest.mark.thorough
+def test_current_crd_lets_the_first_machine_go():
+    lab = WithWorkloads("w")
+    lab.run(60)
+    assert lab.removed == ["w-1"]

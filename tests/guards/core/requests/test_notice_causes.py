@@ -68,6 +68,7 @@ def test_a_stalled_run_is_named_first_and_then_the_problem_that_is_news():
 
 def test_a_refusal_of_a_healthy_cluster_is_a_cause():
     assert causes_of(seen(rollout_annotations=HOLD)) == ("refused hold",)
+    assert causes_of(seen(deleting=True)) == ("refused deleting",)
 
 
 @pytest.mark.parametrize("repair", [{"repair": "true"}, {"repairMachines": "w-1"}])

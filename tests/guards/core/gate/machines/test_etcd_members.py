@@ -45,3 +45,7 @@ def test_the_advice_to_revert_names_the_oldest_talos_that_can_join(members: str,
     machines = [machine(f"cp-{number}", talos_version=each) for number, each in enumerate(members.split())]
     limit = revert_limit(snapshot(*machines, machine("w-1", talos_version=worker)))
     assert f"Talos {oldest} or newer" in limit if oldest else limit == ""
+
+
+def test_the_advice_to_revert_has_no_limit_without_an_etcd_member() -> None:
+    assert revert_limit(snapshot(starting("cp-1"))) == ""
