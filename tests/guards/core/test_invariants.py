@@ -26,6 +26,7 @@ from tests.support.gate.polls import (
     sets,
     with_machine,
 )
+from tests.support.gate.second_check import violated_invariants
 
 CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2)
 NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
@@ -43,8 +44,7 @@ def violated(new: Permit, *, permits=(), updated=(), **description) -> set[str]:
     poll = make_poll(permits=permits, **description)
     for name, seconds in dict(updated).items():
         poll = with_machine(poll, name, update_changed_at=after(-seconds))
-    gate = replace(poll.snapshot.gate, permits=(*permits, new))
-    return {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, new)}
+    return violated_invariants(poll, new)
 
 
 @pytest.mark.parametrize("new", [permit("cp-9"), permit("w-gone", 2), permit("cp-1", uid="uid-of-a-namesake")], ids=str)

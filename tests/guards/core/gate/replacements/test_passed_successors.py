@@ -13,7 +13,6 @@ from guards.core.gate.replacements.baselines import (
 )
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.records import current_records
-from guards.core.invariants.check import find_permit_violations
 from guards.core.replacements import ReplacementRecords
 from guards.core.workloads import WorkloadReadings
 from tests.guards.core.gate.replacements.test_workload_rules import (
@@ -26,6 +25,7 @@ from tests.guards.core.gate.replacements.test_workload_rules import (
 )
 from tests.support.core.builders import after
 from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_machine, with_snapshot
+from tests.support.gate.second_check import violated_invariants
 
 PASSED = replace(RECORD, passed_at=after(-600))
 DAY = 86_400
@@ -83,10 +83,8 @@ def test_last_day_of_the_watch_begins_when_the_rollout_is_finished(workers, open
 
 
 def test_closed_record_has_passed_its_checks_and_waits_for_nothing():
-    poll = watching(reading())
-    (kept,) = with_passed_records(poll, ReplacementRecords(), [replace(PASSED, name="w-9", wait_message="a")]).passed[
-        1:
-    ]
+    closed = replace(PASSED, name="w-9", wait_message="a")
+    _, kept = with_passed_records(watching(reading()), ReplacementRecords(), [closed]).passed
     assert (kept.has_passed_checks, kept.wait_message) == (True, "")
 
 
@@ -140,29 +138,24 @@ def test_revert_may_take_a_successor_that_has_passed_before_the_broken_one():
     assert waits_before(after_a_revert(poll), "w-2") == []
 
 
-def violated(poll, new):
-    gate = replace(poll.snapshot.gate, permits=(new,))
-    return {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, new)}
-
-
 @pytest.mark.parametrize(("answer", "expected"), [(FAILING, {"replacement"}), (reading(), set())])
 def test_second_check_refuses_a_working_machine_while_a_passed_successor_is_broken(answer, expected):
-    assert violated(watching(answer), permit("w-old", 1)) == expected
+    assert violated_invariants(watching(answer), permit("w-old", 1)) == expected
 
 
 def test_second_check_allows_a_machine_that_is_down_beside_a_broken_successor():
-    assert violated(watching(FAILING, w="old+broken old new"), permit("w-old", 1)) == set()
+    assert violated_invariants(watching(FAILING, w="old+broken old new"), permit("w-old", 1)) == set()
 
 
 def test_second_check_allows_the_broken_successor_itself():
-    assert violated(watching(FAILING, w="new new old"), permit("w-old", 0)) == set()
+    assert violated_invariants(watching(FAILING, w="new new old"), permit("w-old", 0)) == set()
 
 
 def test_second_check_allows_the_retry_of_a_named_successor_beside_a_broken_one():
     poll = watching(FAILING, w="old new new", records=[record("w", "w-1")], repair_machines="w-1")
-    assert violated(poll, permit("w-old", 0)) == set()
+    assert violated_invariants(poll, permit("w-old", 0)) == set()
 
 
 def test_second_check_ignores_a_failing_comparison_of_another_node():
     poll = watching(FAILING, passed=[replace(PASSED, successor_name="cp-3", pool_key=record("cp").pool_key)])
-    assert violated(poll, permit("w-old", 1)) == set()
+    assert violated_invariants(poll, permit("w-old", 1)) == set()
