@@ -194,6 +194,14 @@ def workload_broken() -> Cluster:
     return lab
 
 
+def successor_passed() -> Cluster:
+    """Simulate a run that is stopped at its second machine, so that the first successor is still watched."""
+    lab = WithWorkloads("w")
+    lab.run(until=lambda: len(lab.removed) == 2)
+    lab.stop_run()
+    return lab
+
+
 def request_stopped() -> Cluster:
     """Simulate a triggered run that a person stops at its first machine, and two passes of the backstop."""
     site = Installation()
@@ -249,7 +257,7 @@ def record(config: Path, folder: Path) -> None:
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
     scenarios += retry_offered, retried, stopped, host_released, host_rebooted
-    for scenario in (*scenarios, workload_broken, request_stopped, request_continued):
+    for scenario in (*scenarios, workload_broken, successor_passed, request_stopped, request_continued):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():

@@ -1,0 +1,44 @@
+"""This version reads all that 865d92f0 stored, which adds stopped specs and passed successors."""
+
+import json
+
+import pytest
+
+from guards.core.request_record import stop_of
+from guards.kube.lease.annotations import (
+    encode_lease_state,
+    parse_lease_state,
+    parse_request_record,
+    request_annotation,
+)
+from guards.kube.permits import matches_stored_status, parse_gate
+from tests.compat import test_stored_requests
+from tests.compat.test_stored_retries import leaves
+from tests.compat.test_stored_state import at, stored, values
+
+RELEASE = "865d92f0"
+STATES = (*test_stored_requests.STATES, "successor_passed")
+
+
+@pytest.mark.parametrize("name", [*STATES, "over_budget"])
+def test_lease_is_written_back_with_every_value(name):
+    lease = stored(name, RELEASE)["Lease"]
+    rewritten = encode_lease_state(parse_lease_state(lease)) | request_annotation(parse_request_record(lease))
+    for key, text in lease["metadata"]["annotations"].items():
+        assert set(leaves(json.loads(text))) <= set(leaves(json.loads(rewritten[key]))), key
+
+
+@pytest.mark.parametrize("name", STATES)
+def test_rollout_permit_is_written_back_unchanged(name):
+    assert matches_stored_status(parse_gate(stored(name, RELEASE)["RolloutPermit"]))
+
+
+def test_stop_keeps_the_specs_that_it_stopped():
+    stop = stop_of(parse_request_record(stored("request_stopped", RELEASE)["Lease"]))
+    assert values(stop, "specs")[0]["MachineDeployment w"] == {"version": "v1.35.0", "template": "bb67c0f27fb0"}
+
+
+def test_passed_successor_keeps_its_baseline():
+    (record,) = parse_gate(stored("successor_passed", RELEASE)["RolloutPermit"]).records.passed
+    assert values(record, "name successor passed_at") == ("w-1", "w-4", at("00:01:26"))
+    assert list(map(str, record.workload_baseline.workloads)) == ["DaemonSet shop/driver"]
