@@ -35,7 +35,7 @@ from guards.shared.parameter_specs import (
     template_field,
     text_field,
 )
-from guards.shared.preconditions import WORKLOADS_ENTRY, parse_probes
+from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, parse_probes
 from guards.shared.storage import parse_storage, parse_volumes
 from guards.shared.windows import parse_windows
 
@@ -300,6 +300,11 @@ class Parameters(BaseModel):
         """Whether `preconditions.workloads` is on, and not waived as a whole."""
         is_enabled = self.enforce and WORKLOADS_ENTRY in self.preconditions.split(",")
         return is_enabled and "workload" not in self.waive
+
+    @property
+    def tests_nodes(self) -> bool:
+        """Whether `preconditions.nodeTest` is on. Its results are a part of the comparison of workloads."""
+        return self.compares_workloads and NODE_TEST_ENTRY in self.preconditions.split(",")
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""

@@ -18,7 +18,7 @@ from guards.shared.messages.rules import PRECONDITION_RULES, RuleId
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(
     r"""
-      (label|resource)/.+             # label/KEY or resource/NAME
+      (label|resource|taint)/.+       # label/KEY, resource/NAME or taint/KEY
     | [-a-z0-9*]+/([-a-z0-9.*]|NODE)+ # NAMESPACE/NAME, where NODE stands for the old or the new Node
     | [^/]*\*[^/]*                    # one word with a *, which can also match the slash
     """,
@@ -55,6 +55,8 @@ WORKLOADS_ENTRY = "workloads"
 
 It is not a `Probe`, because the workloads are read in the background.
 """
+NODE_TEST_ENTRY = "nodeTest"
+"""The entry that enables `preconditions.nodeTest`, whose results are read with the workloads."""
 _WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
 
 
@@ -62,11 +64,11 @@ def parse_probes(text: str) -> dict[Probe, str]:
     """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
     probes = {}
     for entry in text.split(","):
-        if not entry or entry == WORKLOADS_ENTRY:
+        if not entry or entry in (WORKLOADS_ENTRY, NODE_TEST_ENTRY):
             continue
         match = _PROBE_ENTRY.fullmatch(entry)
         if not match or match["probe"] not in set(Probe):
-            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS_ENTRY}")
+            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS_ENTRY}, {NODE_TEST_ENTRY}")
         probes[Probe(match["probe"])] = match["secret"] or ""
     return probes
 
@@ -80,7 +82,7 @@ def validate_waiver(text: str) -> str:
 
     name = match["name"]
     if match["rule"] == "workload" and name and not _WORKLOAD_NAME.fullmatch(name):
-        forms = "workload/NAMESPACE/NAME, workload/label/KEY or workload/resource/NAME"
+        forms = "workload/NAMESPACE/NAME, workload/label/KEY, workload/taint/KEY or workload/resource/NAME"
         raise ValueError(f"{text!r} can match nothing; write {forms}")
     return text
 
