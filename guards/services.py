@@ -120,9 +120,11 @@ def _workload_monitor(
     parameters: Parameters, client: Client, tools: ProbeTools, stop: threading.Event
 ) -> "WorkloadMonitor":
     from guards.workloads.monitor import WorkloadMonitor, make_session_factory
+    from guards.workloads.surveyor import SURVEY_TIMEOUT
 
     sessions = make_session_factory(parameters, tools.secrets)
-    monitor = WorkloadMonitor(sessions, parameters, clock=client, on_new_reading=client.wake)
+    long_sessions = make_session_factory(parameters, tools.secrets, SURVEY_TIMEOUT)
+    monitor = WorkloadMonitor(sessions, parameters, client, client.wake, survey_session_factory=long_sessions)
     monitor.start(stop)
     return monitor
 

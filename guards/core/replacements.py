@@ -16,7 +16,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Annotated
 
-from guards.core.workloads import WorkloadBaseline
+from guards.core.workloads import ClusterBaseline, WorkloadBaseline
 from guards.parameters import Role, Scope
 from guards.shared.stored import stored_as
 
@@ -100,7 +100,7 @@ class Replacement:
     has_passed_checks: Annotated[bool, stored_as("checked")] = False
     """Whether the hooks, the soak time and the checks have passed, while the baseline does not work yet."""
     passed_at: datetime | None = None
-    """When the baseline first worked on this successor. From then on, only DaemonSets and static pods are compared."""
+    """When the baseline first worked on this successor. From then on, only what is bound to its Node is compared."""
     restart_counts: Annotated[Mapping[str, int], stored_as("restarts")] = field(default_factory=dict, hash=False)
     """How often their containers had restarted by `passed_at`, by `NAMESPACE/POD/CONTAINER`. Zeros are left out."""
     watched_until: datetime | None = None  # when the closed record is forgotten; None until its rollout has finished
@@ -174,3 +174,4 @@ class ReplacementRecords:
     """
     cluster_uid: str = ""  # when the records were written; a different live UID indicates a restore from a backup
     passed: tuple[Replacement, ...] = ()  # the closed ones whose successors are looked at again before each permit
+    cluster_baseline: ClusterBaseline | None = None  # of the rollout to which these replacements belong

@@ -3,6 +3,8 @@
 Before a machine goes, the run reads a `WorkloadBaseline` of its Node. Once the successor is available, the run asks for
 a `BaselineComparison`, and gets a `Regression` for everything that no longer works. The reads happen in the background:
 the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings in a later snapshot.
+
+The whole cluster has a `ClusterBaseline`, which is compared with a `Survey` before each permit.
 """
 
 from collections.abc import Mapping
@@ -17,6 +19,8 @@ COMPARISON_STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
 MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
+MAX_REGRESSIONS = 25
+"""A comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 STATIC_POD = "StaticPod"
 """The kind of a `Workload` that is a static pod. Its name is the pod's, without the kubelet's suffix `-NODE`."""
 CONTROL_PLANE_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -46,6 +50,8 @@ class Workload:
     """A digest of how its pod template selects Nodes. Set only for a DaemonSet, Deployment or StatefulSet."""
     pod_selector: Annotated[str, stored_as("selector")] = ""
     """A label selector that narrows the search for its pods. Set only for other kinds, such as an operator's."""
+    usual_run_seconds: Annotated[int, stored_as("run_seconds")] = 0
+    """How long its containers ran between two restarts. 0 if they rarely restarted."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"
@@ -62,6 +68,10 @@ class WorkloadBaseline:
     workloads: tuple[Workload, ...] = ()
     omitted_count: Annotated[int, stored_as("omitted")] = 0
     """How many workloads were left out to keep the stored baseline small."""
+    taints: tuple[str, ...] | None = None
+    """The Node's taints that keep pods away, as `KEY:EFFECT`. None if they were not read, so that none is owed."""
+    passed_tests: Annotated[tuple[str, ...], stored_as("tests")] = ()
+    """The node tests that the Node has passed."""
 
     @property
     def was_read(self) -> bool:
@@ -82,10 +92,20 @@ class BaselineComparison:
     If it fails and recovers, this changes, so earlier readings no longer count.
     """
     restart_counts: Mapping[str, int] | None = field(default=None, compare=False)
-    """Set once the successor has passed: the restarts until then. Only DaemonSets and static pods count afterwards.
+    """Set once the successor has passed: the restarts until then. Only DaemonSets, static pods and node tests count
+    afterwards.
 
     It is not a part of the request's identity, so that the reading with which the successor passed stays valid.
     """
+    usual_run_seconds: Mapping[str, int] = field(default_factory=dict, compare=False)  # of the `ClusterBaseline`
+
+
+@dataclass(frozen=True, slots=True)
+class RestartHistory:
+    """How containers behaved before. Only a change for the worse counts as crashing."""
+
+    usual_run_seconds: Mapping[str, int] = field(default_factory=dict)  # by `KIND NAMESPACE/NAME`
+    restart_counts: Mapping[str, int] = field(default_factory=dict)  # by `NAMESPACE/POD/CONTAINER`; they do not count
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +164,59 @@ class BaselineReading:
     lacks_kubeconfig: bool = False
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterBaseline:
+    """The state of the cluster's Deployments, StatefulSets and DaemonSets, each named `KIND NAMESPACE/NAME`.
+
+    Those that worked when the rollout began are too many to store. They are the ones that are older than `read_at`,
+    and not accepted.
+    """
+
+    read_at: datetime
+    accepted_names: Annotated[tuple[str, ...], stored_as("accepted")] = ()
+    """Those that did not work when the rollout began, or that an operator has accepted since."""
+    excused_names: Annotated[tuple[str, ...], stored_as("excused")] = ()
+    """Those that hold nothing until they have worked again, as after an update that has broken them."""
+    owed_names: Annotated[tuple[str, ...], stored_as("owed")] = ()
+    """Those that held the rollout at the latest survey."""
+    usual_run_seconds: Annotated[Mapping[str, int], stored_as("run_seconds")] = field(default_factory=dict, hash=False)
+    """How long containers ran between two restarts, for each owner of pods that often restarted.
+
+    With 0, one of its pods was crashing already, so crashes do not count.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenWorkload:
+    """A Deployment, StatefulSet or DaemonSet that has no working pod, or keeps crashing."""
+
+    name: str
+    regression: Regression
+    created_at: datetime | None = None
+    was_updated: bool = False  # whether it got a new pod template while it still worked
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """What does not work in the whole cluster."""
+
+    began_at: datetime  # on the API server's clock
+    is_first: bool  # whether it was made without a `ClusterBaseline`, to become one
+    broken: tuple[BrokenWorkload, ...] = ()
+    idle_names: tuple[str, ...] = ()  # those that want no pods, or are pinned to a Node that is gone
+    usual_run_seconds: Mapping[str, int] = field(default_factory=dict, hash=False)  # only in a first survey
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SurveyReading:
+    """The latest attempt to survey the cluster. Its times are on the pod's clock."""
+
+    read_at: datetime
+    asked_since: datetime  # since when the gate has asked for surveys without a break
+    survey: Survey | None = None  # after an error, the one before it
+    error: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class WorkloadQueries:
     """What the gate needs to have read from the workload cluster."""
@@ -151,6 +224,8 @@ class WorkloadQueries:
     baseline_node_names: tuple[str, ...] = ()
     """The Nodes whose baselines it needs."""
     comparisons: tuple[BaselineComparison, ...] = ()
+    needs_survey: bool = False
+    cluster_baseline: ClusterBaseline | None = None  # None until the rollout has begun
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +234,7 @@ class WorkloadReadings:
 
     baselines: Mapping[str, BaselineReading] = field(default_factory=dict)
     comparisons: Mapping[BaselineComparison, ComparisonReading] = field(default_factory=dict)
+    survey: SurveyReading | None = None
 
 
 class WorkloadSource(Protocol):

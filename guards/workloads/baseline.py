@@ -1,7 +1,8 @@
 """Read a Node's baseline: the workloads that work on it now, and so must work again after its replacement.
 
 Pods do not survive a drain, so the baseline lists their owners. For each owner it records how many pods are
-Ready, and which of the Node's labels and resources they need.
+Ready, and which of the Node's labels and resources they need. It also has the Node's taints, and the node tests that
+it has passed.
 
 What is expected afterwards depends on the owner, and `Workload.required_ready_count` holds the number of pods:
 
@@ -15,9 +16,10 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.workloads import STATIC_POD, Workload, WorkloadBaseline
-from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
+from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
-from guards.workloads.pods import Pod
+from guards.workloads.node_tests import read_node_tests
+from guards.workloads.pods import Pod, controller_of_owner
 from guards.workloads.reader import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
 _MAX_WORKLOADS = 250
@@ -28,8 +30,9 @@ _MIN_READY_TIME = timedelta(seconds=10)
 """How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
 
-def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
+def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool = False) -> WorkloadBaseline:
     """Return the Node's baseline, with the static pods and the DaemonSets first."""
+    outcomes = read_node_tests(view, node_name) if tests_nodes else {}
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
@@ -43,6 +46,8 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
         workload = _build_workload(view, node, pods)
         if workload is None:
             continue
+        if usual_runs := [pod.usual_run for pod in pods if pod.usual_run]:
+            workload = replace(workload, usual_run_seconds=int(min(usual_runs).total_seconds()))
         name = str(workload)
         if name in workloads_by_name:
             workload = _merge_requirements(workload, workloads_by_name[name])
@@ -58,6 +63,8 @@ def read_node_baseline(view: WorkloadView, node_name: str) -> WorkloadBaseline:
         read_at=view.now.replace(microsecond=0),
         workloads=tuple(workloads[:_MAX_WORKLOADS]),
         omitted_count=len(workloads[_MAX_WORKLOADS:]),
+        taints=node.repelling_taints,
+        passed_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.passed_recently),
     )
 
 
@@ -90,7 +97,7 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
         return None
 
     # The controller can differ from the direct owner: for the pod of a ReplicaSet, it is the Deployment.
-    controller_kind, controller_name = controller_of(pod)
+    controller_kind, controller_name = controller_of_owner(pod.owner_kind, pod.owner_name)
     if controller_kind in CONTROLLER_KINDS:
         controller = view.controller(controller_kind, pod.namespace, controller_name)
         if controller and controller.owns(pod):

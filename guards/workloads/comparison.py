@@ -1,7 +1,8 @@
 """Compare the cluster with a baseline, and report what worked before a replacement and does not work now.
 
-There are three kinds of regression: a DaemonSet or a static pod does not work on the new Node, a workload has fewer
-Ready pods than before, or the new Node lacks a label or resource that a workload needs.
+The new Node itself can fail a node test that the old one passed, or have a taint that the old one lacked. A workload
+can regress in three ways: a DaemonSet or a static pod does not work on the new Node, a workload has fewer Ready pods
+than before, or the new Node lacks a label or resource that it needs.
 
 A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
 StatefulSet as it is now. The *successor* is the new Node.
@@ -9,7 +10,7 @@ StatefulSet as it is now. The *successor* is the new Node.
 `find_regressions` takes each workload through these steps (`_check_workload`):
 
 1. Find its controller. If that is gone or served only the old Node, look for new ones that may have taken its place.
-   Pass over one that an operator has left behind for a former Node.
+   One that an operator has left behind for a former Node stands for the successor's own, if there is any.
 2. Check that the successor has the labels and resources that the controller still needs.
 3. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
 
@@ -20,13 +21,22 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
 
-from guards.core.workloads import STATIC_POD, BaselineComparison, Regression, Workload, WorkloadBaseline
+from guards.core.workloads import (
+    MAX_REGRESSIONS,
+    STATIC_POD,
+    BaselineComparison,
+    Regression,
+    Workload,
+    WorkloadBaseline,
+)
+from guards.shared.node_test import POD_TESTS, NodeTest, NodeTestResult
 from guards.shared.preconditions import is_waived
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller, without_node
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
+from guards.workloads.node_tests import read_node_tests
 from guards.workloads.pods import Pod
 from guards.workloads.reader import (
     WorkloadView,
@@ -35,9 +45,6 @@ from guards.workloads.reader import (
     pods_of_owner,
     static_pods_on,
 )
-
-_MAX_REGRESSIONS = 25
-"""The comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +63,7 @@ class _Context:
     def for_any_node(self, waiver_name: str) -> str:
         """Return the name with `NODE` in place of the old or the new Node, so that its waiver fits every machine."""
         namespace, _, name = waiver_name.partition("/")
-        if namespace in ("label", "resource"):
+        if namespace in ("label", "resource", "taint"):
             return waiver_name
         nodes = (self.baseline.node_name, self.baseline.hostname, self.successor.name, self.successor.hostname)
         return f"{namespace}/{without_node(name, *nodes)}"
@@ -69,20 +76,45 @@ def find_regressions(
     context = _Context(
         view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
     )
-    return tuple(islice(_distinct_regressions(context), _MAX_REGRESSIONS))
+    return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
 
 
 def _distinct_regressions(context: _Context) -> Iterator[Regression]:
     """Yield each regression once, unless it is waived. Several workloads can miss the same label."""
     reported = set()
+    for regression in _all_regressions(context):
+        name = context.for_any_node(regression.waiver_name)
+        if name not in reported and not context.waives(regression.waiver_name):
+            reported.add(name)
+            yield replace(regression, waiver_name=name)
+
+
+def _all_regressions(context: _Context) -> Iterator[Regression]:
+    """Yield the regressions of the Node first, because they can be the cause of those of its workloads."""
+    yield from _check_node_tests(context)
+    if context.baseline.taints is not None:
+        for taint in context.successor.repelling_taints:
+            if taint not in context.baseline.taints:
+                yield messages.new_taint_regression(context.successor, taint)
+
     for workload in context.baseline.workloads:
-        if context.waives(f"{workload.namespace}/{workload.name}"):
-            continue
-        for regression in _check_workload(context, workload):
-            name = context.for_any_node(regression.waiver_name)
-            if name not in reported and not context.waives(regression.waiver_name):
-                reported.add(name)
-                yield replace(regression, waiver_name=name)
+        if not context.waives(f"{workload.namespace}/{workload.name}"):
+            yield from _check_workload(context, workload)
+
+
+def _check_node_tests(context: _Context) -> Iterator[Regression]:
+    """Yield a regression for each test that the old Node passed, and that fails or has no result on the successor."""
+    owed_tests = [test for test in NodeTest if test in context.baseline.passed_tests]
+    if not owed_tests or context.waives(messages.NODE_TEST_WAIVER):
+        return
+    outcomes = read_node_tests(context.view, context.successor.name)
+    is_log_unreadable = outcomes[NodeTest.KUBELET].result is NodeTestResult.FAIL
+    for test in owed_tests:
+        outcome = outcomes[test]
+        if is_log_unreadable and test in POD_TESTS:
+            continue  # the test of the kubelet names the cause
+        if outcome.result in (NodeTestResult.FAIL, None):
+            yield messages.node_test_regression(context.successor, test, outcome)
 
 
 def _check_workload(context: _Context, workload: Workload) -> Iterator[Regression]:
@@ -99,8 +131,9 @@ def _check_workload(context: _Context, workload: Workload) -> Iterator[Regressio
     if controller is None or _is_for_old_node_only(context, workload, controller):
         candidates += _find_renamed_controllers(context, workload)
 
-    for candidate in candidates:
-        if _is_leftover(context, candidate):
+    for found in candidates:
+        candidate = _in_place_of_a_leftover(context, found)
+        if candidate is None:
             continue
         yield from _check_node_requirements(context, workload, _current_requirements(context, candidate))
         if candidate.kind == DAEMON_SET:
@@ -122,24 +155,25 @@ def _is_for_old_node_only(context: _Context, workload: Workload, controller: Con
     return not _expects_ready_pods(workload) and not _daemon_pods(context, controller)
 
 
-def _is_leftover(context: _Context, controller: Controller) -> bool:
-    """Return whether an operator has left this Deployment of a former Node behind, and the successor's own works.
+def _in_place_of_a_leftover(context: _Context, controller: Controller) -> Controller | None:
+    """Return the controller, unless an operator has left it behind for a former Node. Then return the successor's own.
 
-    Rook does that with its crash collectors. Its monitors and OSDs are pinned too, but not named after their Node.
+    Rook does that with its crash collectors, and the successor gets one only if it runs Ceph. Monitors and OSDs are
+    pinned too, but not named after their Node.
     """
     if controller.kind != DEPLOYMENT or not controller.has_owner:
-        return False
+        return controller
     # After a retry, it can be pinned to the first successor, which the baseline does not name.
     hostname = controller.node_requirements.pinned_hostname or context.baseline.hostname
     pattern = without_node(controller.name, hostname, context.baseline.node_name)
     if pattern == controller.name or context.view.has_node(hostname):
-        return False
+        return controller
 
     successor = context.successor
     for other in context.view.controllers(DEPLOYMENT, controller.namespace):
         if without_node(other.name, successor.name, successor.hostname) == pattern:
-            return any(pod.is_healthy for pod in pods_of_controller_on(context.view, other, successor.name))
-    return False
+            return other
+    return None
 
 
 def _find_renamed_controllers(context: _Context, workload: Workload) -> list[Controller]:

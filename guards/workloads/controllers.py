@@ -26,6 +26,9 @@ DAEMON_SET = "DaemonSet"
 DEPLOYMENT = "Deployment"
 CONTROLLER_KINDS = (DAEMON_SET, DEPLOYMENT, "StatefulSet")
 _PLACEMENT_FIELDS = ("nodeName", "nodeSelector", "affinity", "tolerations")
+_REPLICA_COUNTS = ("readyReplicas", "updatedReplicas", "replicas")
+_DAEMON_SET_COUNTS = ("numberReady", "updatedNumberScheduled", "currentNumberScheduled")
+_RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 _DIGEST_CHARS = 8
 """The length of `Controller.scheduling_digest`. It is stored with each baseline, whose size is limited."""
 _CEPH_DAEMON = re.compile(r"rook-ceph-(mon|osd)-\w+")
@@ -49,6 +52,11 @@ class Controller:
     scheduling_digest: str  # a digest of the fields of the pod template that select its Nodes
     node_requirements: NodeRequirements  # what the pod template requires of a Node
     pod_creation_error: str  # why it cannot create a pod, if its status has a reason
+    wanted_pods: int
+    ready_pods: int
+    is_rolled_out: bool  # whether all its pods have the current template
+    template_digest: str
+    pinned_node: str  # the name or hostname of the only Node that its template accepts, or ""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name}"
@@ -56,14 +64,7 @@ class Controller:
     def owns(self, pod: Pod) -> bool:
         if pod.namespace != self.namespace or not self.selector.matches(pod.labels):
             return False
-        return controller_of(pod) == (self.kind, self.name)
-
-
-def controller_of(pod: Pod) -> tuple[str, str]:
-    """Return the kind and name of a pod's owner, or of the Deployment that its ReplicaSet is named after."""
-    if pod.owner_kind == "ReplicaSet":
-        return DEPLOYMENT, pod.owner_name.rpartition("-")[0]  # Kubernetes documents the name as DEPLOYMENT-HASH
-    return pod.owner_kind, pod.owner_name
+        return pod.workload_name == str(self)
 
 
 def without_node(name: str, *node_names: str) -> str:
@@ -83,6 +84,10 @@ def read_controller(manifest: Object, kind: str) -> Controller:
     is_observed = get_int(status, "observedGeneration") == get_int(manifest, "metadata", "generation")
     has_all_pods = get_int(status, "currentNumberScheduled") == get_int(status, "desiredNumberScheduled")
     failure = _find_replica_failure(status)
+    requirements = read_node_requirements(pod_spec)
+    replicas = get_replicas(manifest, "spec", "replicas")
+    ready_key, updated_key, total_key = _DAEMON_SET_COUNTS if kind == DAEMON_SET else _REPLICA_COUNTS
+    is_updated = (get_int(status, updated_key) or 0) == (get_int(status, total_key) or 0)
 
     return Controller(
         kind=kind,
@@ -91,14 +96,27 @@ def read_controller(manifest: Object, kind: str) -> Controller:
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
         is_deleting=is_deleting(manifest),
         has_owner=bool(get_list(manifest, "metadata", "ownerReferences")),
-        replicas=get_replicas(manifest, "spec", "replicas"),
+        replicas=replicas,
         ready_replicas=get_int(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
         selector=get_selector(manifest, "spec", "selector"),
         scheduling_digest=_digest_placement(pod_spec),
-        node_requirements=read_node_requirements(pod_spec),
+        node_requirements=requirements,
         pod_creation_error=failure,
+        wanted_pods=get_int(status, "desiredNumberScheduled") or 0 if kind == DAEMON_SET else replicas,
+        ready_pods=get_int(status, ready_key) or 0,
+        is_rolled_out=is_observed and is_updated,
+        template_digest=_digest_template(get_dict(manifest, "spec", "template")),
+        pinned_node=get_str(pod_spec, "nodeName") or requirements.pinned_hostname,
     )
+
+
+def _digest_template(template: Object) -> str:
+    """Return a hash of the pod template. `kubectl rollout restart` does not change it."""
+    annotations = get_dict(template, "metadata", "annotations")
+    kept = {key: value for key, value in annotations.items() if key != _RESTARTED_AT}
+    encoded = json.dumps([get_dict(template, "metadata", "labels"), kept, get_dict(template, "spec")], sort_keys=True)
+    return hashlib.sha256(encoded.encode()).hexdigest()[:16]
 
 
 def _digest_placement(pod_spec: Object) -> str:

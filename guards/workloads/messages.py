@@ -6,13 +6,16 @@ from collections.abc import Sequence
 from guards.core.workloads import Regression, Workload
 from guards.shared.messages.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
 from guards.shared.messages.text import printable
+from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
 from guards.workloads.needs import NodeCapabilities, label_key
+from guards.workloads.node_tests import NodeTestOutcome, describe_failure
 from guards.workloads.pods import Pod
 
 _MAX_QUOTE_CHARS = 300
 """The maximum length of a text that a message quotes from the cluster."""
+NODE_TEST_WAIVER = f"{NAMESPACE}/{DAEMON_SET}"
 
 
 def describe_ready_count(ready: int, expected: int) -> str:
@@ -63,6 +66,26 @@ def lost_label_regression(workload: Workload, node: NodeCapabilities, label: str
 def lost_resource_regression(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
     text = f"Node {node.name} offers no {resource}, which {workload} used"
     return Regression(f"resource/{resource}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
+
+
+def new_taint_regression(node: NodeCapabilities, taint: str) -> Regression:
+    text = f"Node {node.name} has the taint {printable(taint, _MAX_QUOTE_CHARS)}, which the old Node did not have"
+    remedy = _suggest_kubectl_describe("node", node.name)
+    return Regression(f"taint/{taint.rpartition(':')[0]}", text, remedies=(remedy,))
+
+
+def node_test_regression(node: NodeCapabilities, test: NodeTest, outcome: NodeTestOutcome) -> Regression:
+    """Return the regression for a test that fails on the new Node, or has no result there."""
+    if outcome.result is None and test is not NodeTest.CLOCK:
+        text = f"the node test has no result on Node {node.name}: {outcome.detail}"
+        remedy = _suggest_kubectl_describe("daemonset", DAEMON_SET, NAMESPACE)
+        return Regression(NODE_TEST_WAIVER, text, node_name=node.name, remedies=(remedy,))
+
+    text = describe_failure(test, node.name) if outcome.result else f"the clock of {node.name} cannot be tested"
+    if outcome.detail:
+        text += f" ({outcome.detail})"
+    remedy = _suggest_kubectl_describe("node", node.name)
+    return Regression(f"{NAMESPACE}/{test}", text, node_name=node.name, remedies=(remedy,))
 
 
 def _controller_regression(controller: Controller, text: str) -> Regression:

@@ -6,7 +6,6 @@ cluster. A thread repeats each read for as long as the gate asks for it, and the
 
 import threading
 from collections.abc import Callable
-from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -24,10 +23,10 @@ from guards.core.workloads import (
     BaselineReading,
     ComparisonReading,
     Regression,
+    RestartHistory,
     WorkloadQueries,
     WorkloadReadings,
 )
-from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.parameters import Parameters
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -35,10 +34,10 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.controllers import DAEMON_SET
-from guards.workloads.reader import WorkloadReader
+from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
+from guards.workloads.surveyor import Surveyor
 
 T = TypeVar("T")
-SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 _READ_TIMEOUT = timedelta(seconds=30)
 REFRESH_INTERVAL = timedelta(seconds=1)
@@ -53,45 +52,61 @@ _WATCHED_KINDS = (DAEMON_SET, STATIC_POD)
 """What must keep working on a successor that has passed. Other pods move with each further replacement."""
 
 
-def make_session_factory(parameters: Parameters, secrets: SecretReader) -> SessionFactory:
+def make_session_factory(
+    parameters: Parameters, secrets: SecretReader, timeout: timedelta = _READ_TIMEOUT
+) -> SessionFactory:
     """Return a function that opens a session to the workload cluster, with the kubeconfig that `connect` has stored."""
     cluster = WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets)
-    return partial(cluster.session, KUBECONFIGS_SECRET, _READ_TIMEOUT.total_seconds())
+    return partial(cluster.session, KUBECONFIGS_SECRET, timeout.total_seconds())
 
 
 @dataclass
 class WorkloadMonitor:
     """Keeps the latest answers. They are in memory only, so a new pod must see each comparison pass again.
 
-    The step's thread calls `ask` and `readings`, and one other thread calls `refresh`.
+    The step's thread calls `ask` and `readings`, and either the threads of `start` or one caller of `refresh` read.
     """
 
     session_factory: SessionFactory
     parameters: Parameters
     clock: Clock
     on_new_reading: Callable[[], object] = lambda: None  # called when an answer arrives that can change a decision
+    survey_session_factory: SessionFactory | None = None  # for sessions that last long enough to list all pods
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _baselines: dict[str, BaselineReading] = field(default_factory=dict)
     _comparisons: dict[BaselineComparison, ComparisonReading] = field(default_factory=dict)
 
+    def __post_init__(self) -> None:
+        self._surveyor = Surveyor(self.survey_session_factory or self.session_factory, self.clock)
+
     def ask(self, queries: WorkloadQueries) -> None:
         """Replace the queries that the background thread answers."""
         self._queries = queries
+        self._surveyor.ask(queries)
 
     def readings(self) -> WorkloadReadings:
-        return WorkloadReadings(self._baselines.copy(), self._comparisons.copy())
+        return WorkloadReadings(self._baselines.copy(), self._comparisons.copy(), self._surveyor.reading)
 
     def start(self, stop: threading.Event) -> None:
-        """Start the background thread, which runs until `stop` is set."""
+        """Start the background threads, which run until `stop` is set. A survey can take minutes, so it has its own."""
 
-        def repeat() -> None:
+        def repeat(action: Callable[[], None]) -> None:
             while not stop.wait(REFRESH_INTERVAL.total_seconds()):
-                self.refresh()
+                action()
 
-        threading.Thread(target=repeat, name="workloads", daemon=True).start()
+        threading.Thread(target=repeat, args=(self._refresh_nodes,), name="workloads", daemon=True).start()
+        threading.Thread(target=repeat, args=(self._refresh_survey,), name="survey", daemon=True).start()
 
     def refresh(self) -> None:
         """Make the reads that are due, and forget the answers that are no longer asked for."""
+        self._refresh_nodes()
+        self._refresh_survey()
+
+    def _refresh_survey(self) -> None:
+        if self._surveyor.refresh():
+            self.on_new_reading()
+
+    def _refresh_nodes(self) -> None:
         queries = self._queries
         for comparison in self._comparisons.keys() - set(queries.comparisons):
             del self._comparisons[comparison]
@@ -109,8 +124,7 @@ class WorkloadMonitor:
         if previous and self.clock.now() < _next_read_time(previous):
             return
 
-        policy = VolumePolicy.from_parameters(self.parameters)
-        result = self._read(partial(_compare, comparison=comparison, policy=policy))
+        result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters))
         now = self.clock.now()
         if isinstance(result, Exception):
             reading = ComparisonReading(read_at=now, same_result_since=now, error=describe_read_error(result))
@@ -133,7 +147,7 @@ class WorkloadMonitor:
             if self.clock.now() < previous.read_at + pause:
                 return
 
-        result = self._read(partial(read_node_baseline, node_name=node))
+        result = self._read(partial(read_node_baseline, node_name=node, tests_nodes=self.parameters.tests_nodes))
         now = self.clock.now()
         if isinstance(result, Exception):
             lacks_kubeconfig = isinstance(result, MissingKubeconfig)
@@ -146,24 +160,29 @@ class WorkloadMonitor:
             self.on_new_reading()
 
     def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
-        """Call `evaluate` with a fresh view of the cluster. Return its result, or the error."""
-        try:
-            with self.session_factory() as client:
-                server_time = self.clock.now() + self.clock.server_ahead()
-                return evaluate(WorkloadReader(client, server_time))
-        except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
-            return error
+        return read_cluster(self.session_factory, self.clock, evaluate)
 
 
 def _compare(
-    reader: WorkloadReader, comparison: BaselineComparison, policy: VolumePolicy
+    reader: WorkloadReader, comparison: BaselineComparison, parameters: Parameters
 ) -> tuple[tuple[Regression, ...], dict[str, int]]:
     """Return the regressions, and the restarts of the successor's DaemonSets and static pods."""
-    if comparison.restart_counts is not None:
-        reader = WorkloadReader(reader.client, reader.now, comparison.restart_counts)
-        watched = tuple(workload for workload in comparison.baseline.workloads if workload.kind in _WATCHED_KINDS)
-        comparison = replace(comparison, baseline=replace(comparison.baseline, workloads=watched))
-    regressions = find_regressions(reader, comparison, policy)
+    baseline = comparison.baseline
+    if not parameters.tests_nodes:
+        baseline = replace(baseline, passed_tests=())
+    if comparison.restart_counts is not None:  # an operator may have tainted the successor since it passed
+        watched = tuple(workload for workload in baseline.workloads if workload.kind in _WATCHED_KINDS)
+        baseline = replace(baseline, workloads=watched, taints=None)
+
+    # A pod that was crashing on some other Node excuses none on the successor.
+    usual_runs = {name: seconds for name, seconds in comparison.usual_run_seconds.items() if seconds}
+    for workload in baseline.workloads:
+        if workload.usual_run_seconds:
+            usual_runs.setdefault(str(workload), workload.usual_run_seconds)
+
+    reader = replace(reader, history=RestartHistory(usual_runs, comparison.restart_counts or {}))
+    policy = VolumePolicy.from_parameters(parameters)
+    regressions = find_regressions(reader, replace(comparison, baseline=baseline), policy)
 
     restart_counts: dict[str, int] = {}
     for pod in reader.pods_on(comparison.successor_node_name):

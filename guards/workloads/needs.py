@@ -29,6 +29,12 @@ class NodeCapabilities:
     def hostname(self) -> str:
         return self.labels.get(HOSTNAME_LABEL, "")
 
+    @property
+    def repelling_taints(self) -> tuple[str, ...]:
+        """The taints that keep pods away, except Kubernetes' own, which follow the Node's conditions or a cordon."""
+        repelling = [taint for taint in self.taints if taint.endswith((":NoSchedule", ":NoExecute"))]
+        return tuple(sorted(taint for taint in repelling if not taint.startswith("node.kubernetes.io/")))
+
     def has_label(self, requirement: str) -> bool:
         """Return whether the Node meets a label requirement, written as `KEY` or `KEY=VALUE|VALUE`."""
         key, has_values, values = requirement.partition("=")

@@ -1,14 +1,14 @@
 """Pods: who owns them, whether they work, and Kubernetes' reason if they do not.
 
 The Ready condition alone does not show that a pod works: a container without a readiness probe is Ready between
-two crashes. So its restarts are examined too.
+two crashes. So `restarts` examines its containers too.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.core.workloads import STATIC_POD
+from guards.core.workloads import STATIC_POD, RestartHistory
 from guards.kube.fields import (
     get_bool,
     get_controller_ref,
@@ -23,22 +23,8 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.workloads.needs import NodeRequirements, read_node_requirements
+from guards.workloads.restarts import read_container_runs, short_run_of
 
-_BACK_OFF_RESET = timedelta(minutes=10)
-"""How long a container must run for the kubelet to forget its crashes."""
-_CRASH_LOOP_RESTARTS = 3
-"""The restarts from which a container counts as crashing in a loop. Fewer are common while a Node starts."""
-_RECOVERY_MARGIN = timedelta(seconds=20)
-"""By how much a container must outlast its last run to have left a crash loop."""
-_RECENT_RESTART_PERIOD = timedelta(seconds=10)
-"""How long a container counts as crashing after one of its first restarts.
-
-The kubelet's first restart is immediate, so two reads could otherwise miss the crash.
-"""
-_REPEATED_CRASHES = 2
-"""The restarts from which a container on a Node that has passed counts as crashing. One can be a lost election."""
-_LONG_RUN = timedelta(minutes=30)
-"""How long such a container must have run for its restart to be unrelated to the earlier ones."""
 _VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the copy of a static pod that its kubelet keeps in the API."""
@@ -56,10 +42,13 @@ class Pod:
     """Such as `ReplicaSet` or `Rollout.argoproj.io`. A pod without a controller is its own owner, of kind `Pod`."""
     owner_name: str
     owner_uid: str  # for a mirror pod, the UID of the Node whose kubelet created it
+    workload_name: str  # `KIND NAMESPACE/NAME` of its owner, or of the Deployment that owns that
     is_recreated_on_eviction: bool
     """Whether it is meant to keep running, and its owner creates another one after an eviction."""
     has_ended: bool  # whether it has finished, or is being deleted
-    is_healthy: bool  # whether it is Ready, has not ended, and has no container in a crash loop
+    is_healthy: bool  # whether it is Ready, has not ended, and has no container that is crashing
+    is_crashing: bool
+    usual_run: timedelta | None  # how long its containers run between two restarts; None if they rarely restart
     ready_duration: timedelta | None  # how long it has been Ready; None if it is not Ready, or the time is unknown
     awaits_volumes: bool
     """Whether it may be waiting for a volume: it is unscheduled, or has not started a container yet."""
@@ -69,10 +58,10 @@ class Pod:
     restart_counts: Mapping[str, int]  # the restarts of each container that has any, by `NAMESPACE/POD/CONTAINER`
 
 
-def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | None = None) -> Pod:
+def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) -> Pod:
     """Parse a pod from its API object, and decide whether it works at the time `now`.
 
-    If its Node has passed a comparison, `earlier_restarts` has the `restart_counts` of that time, which do not count.
+    `history` is how the workloads behaved before. There is none yet while a baseline is read.
     """
     namespace = require_str(pod, "metadata", "namespace")
     name = require_str(pod, "metadata", "name")
@@ -86,20 +75,29 @@ def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | N
     ready_since = get_time(ready_condition, "lastTransitionTime") if is_ready else None
 
     containers = _container_statuses(pod)
+    workload_kind, workload_name = controller_of_owner(owner_kind, owner_name)
+    workload = f"{workload_kind} {namespace}/{workload_name}"
+    short_run = short_run_of(workload, history)
+    earlier_counts = history.restart_counts if history else {}
+    started_at = get_time(pod, "status", "startTime")
     restart_counts = {}
-    crashing = []
+    usual_runs = []
+    is_crashing = False
+    restarting = []
     for container in containers:
+        runs = read_container_runs(container, started_at, now)
+        if runs is None:
+            continue
         key = f"{namespace}/{name}/{get_str(container, 'name')}"
-        if count := get_int(container, "restartCount"):
-            restart_counts[key] = count
-        if earlier_restarts is None:
-            is_crashing = _is_crash_looping(container, now)
-        else:
-            is_crashing = _has_crashed_repeatedly(container, now, earlier_restarts.get(key, 0))
-        if is_crashing:
-            crashing.append(container)
+        restart_counts[key] = runs.restart_count
+        usual_runs.append(runs.usual_run)
+        crashes = runs.is_crashing(short_run, earlier_counts.get(key, 0))
+        is_crashing |= crashes
+        is_stopped = get_dict(container, "state", "waiting") or get_dict(container, "state", "terminated")
+        if (crashes and not is_stopped) or runs.has_just_restarted:  # the kubelet explains a stopped one better
+            restarting.append(container)
 
-    is_healthy = is_ready and not has_ended and not crashing
+    is_healthy = is_ready and not has_ended and not is_crashing and not restarting
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
     is_being_set_up = waiting_reasons.issubset({"ContainerCreating", "PodInitializing"})
     volumes = get_list(pod, "spec", "volumes")
@@ -112,16 +110,26 @@ def read_pod(pod: Object, now: datetime, earlier_restarts: Mapping[str, int] | N
         owner_kind=owner_kind,
         owner_name=owner_name,
         owner_uid=get_str(get_controller_ref(pod) or {}, "uid"),
+        workload_name=workload,
         is_recreated_on_eviction=is_recreated,
         has_ended=has_ended,
         is_healthy=is_healthy,
+        is_crashing=is_crashing,
+        usual_run=min(filter(None, usual_runs), default=None),
         ready_duration=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and is_being_set_up,
-        unhealthy_reason=_explain_status(pod, crashing),
+        unhealthy_reason=_explain_status(pod, restarting),
         node_requirements=read_node_requirements(get_dict(pod, "spec")),
         claim_names=tuple(filter(None, claim_names)),
         restart_counts=restart_counts,
     )
+
+
+def controller_of_owner(kind: str, name: str) -> tuple[str, str]:
+    """Return the kind and name of a pod's owner, or of the Deployment that its ReplicaSet is named after."""
+    if kind == "ReplicaSet":
+        return "Deployment", name.rpartition("-")[0]  # Kubernetes documents the name as DEPLOYMENT-HASH
+    return kind, name
 
 
 def _is_recreated(pod: Object, owner_kind: str) -> bool:
@@ -175,52 +183,14 @@ def _container_statuses(pod: Object) -> list[Object]:
     return [*get_list(pod, "status", "initContainerStatuses"), *get_list(pod, "status", "containerStatuses")]
 
 
-def _is_crash_looping(container: Object, now: datetime) -> bool:
-    """Return whether a container that is running now is likely to crash again.
-
-    That applies only if its previous run was short. After its first few restarts, it is suspect for a fixed period.
-    After more, it is suspect until it has run clearly longer than it did the last time.
-    """
-    started_at = get_time(container, "state", "running", "startedAt")
-    last_start = get_time(container, "lastState", "terminated", "startedAt")
-    last_end = get_time(container, "lastState", "terminated", "finishedAt")
-    if not (started_at and last_start and last_end):  # it is not running, or has never restarted
-        return False
-
-    last_uptime = last_end - last_start
-    if last_uptime >= _BACK_OFF_RESET:
-        return False
-    if (get_int(container, "restartCount") or 0) < _CRASH_LOOP_RESTARTS:
-        return abs(now - started_at) < _RECENT_RESTART_PERIOD  # the Node's clock may be ahead
-    return now - started_at < last_uptime + _RECOVERY_MARGIN
-
-
-def _has_crashed_repeatedly(container: Object, now: datetime, earlier_count: int) -> bool:
-    """Return whether a running container has restarted repeatedly since its Node passed, and has not recovered.
-
-    It has recovered once the kubelet has forgotten its crashes, and it has outlasted its previous run.
-    """
-    count = get_int(container, "restartCount") or 0
-    new_count = count - earlier_count if count >= earlier_count else count  # a recreated pod counts from zero
-    is_stopped = get_dict(container, "state", "waiting") or get_dict(container, "state", "terminated")
-    if new_count < _REPEATED_CRASHES or is_stopped:  # the pod's Ready condition covers a container that is stopped
-        return False
-
-    last_start = get_time(container, "lastState", "terminated", "startedAt")
-    last_end = get_time(container, "lastState", "terminated", "finishedAt")
-    last_uptime = last_end - last_start if last_start and last_end else timedelta(0)
-    uptime = now - (get_time(container, "state", "running", "startedAt") or now)
-    return last_uptime < _LONG_RUN and uptime < max(_BACK_OFF_RESET, last_uptime + _RECOVERY_MARGIN)
-
-
-def _explain_status(pod: Object, crashing: list[Object]) -> str:
+def _explain_status(pod: Object, restarting: list[Object]) -> str:
     """Return the most specific reason in the pod's status. A termination message is left out, as it can quote a log."""
     scheduled = _find_condition(pod, "PodScheduled")
     if get_str(scheduled, "status") == "False":
         return _format_reason(scheduled)
 
     for container in _container_statuses(pod):
-        if problem := "it keeps restarting" if container in crashing else _container_problem(container):
+        if problem := "it keeps restarting" if container in restarting else _container_problem(container):
             return f"container {get_str(container, 'name')}: {problem}"
 
     status = get_dict(pod, "status")

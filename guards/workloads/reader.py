@@ -4,26 +4,31 @@ Both depend only on the read-only interface `WorkloadView`, which `WorkloadReade
 of requests depends on the pods of one Node, and not on the size of the cluster.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Protocol, TypeVar
+from urllib.parse import quote
 
-from guards.core.workloads import STATIC_POD, Workload
-from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
+from guards.core.workloads import STATIC_POD, RestartHistory, Workload
+from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_str, get_time
-from guards.kube.ports import Object
+from guards.kube.ports import Clock, Object
+from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
 from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_controller
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, read_node_capabilities
 from guards.workloads.pods import Pod, read_pod
 
 T = TypeVar("T")
+SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
+_LOG_LIMITS = "tailLines=60&limitBytes=65536"
 
 
 class WorkloadView(Protocol):
@@ -50,6 +55,12 @@ class WorkloadView(Protocol):
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         """Return the volume that is bound to a claim, unless the claim is newer than this time."""
+
+    def lease_renewed_at(self, node: str) -> datetime | None:
+        """Return the time in the Node's Lease, which is from the Node's own clock."""
+
+    def recent_log(self, pod: Pod, age: timedelta) -> str:
+        """Return the last lines that the pod's only container has printed within this time."""
 
 
 def pods_of_controller(view: WorkloadView, controller: Controller) -> list[Pod]:
@@ -87,8 +98,7 @@ class WorkloadReader:
 
     client: Client
     now: datetime
-    earlier_restarts: Mapping[str, int] | None = None
-    """For a Node that has passed, its restarts until then. See `read_pod`."""
+    history: RestartHistory | None = None  # see `read_pod`
     _pods_by_query: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeCapabilities:
@@ -129,10 +139,19 @@ class WorkloadReader:
         volume_name = get_str(manifest, "spec", "volumeName")
         return self._get_by_name(VOLUME, CLUSTER_WIDE, volume_name, read=read_volume)
 
+    def lease_renewed_at(self, node: str) -> datetime | None:
+        lease = self._get_by_name(LEASE, HEARTBEAT_ACCESS[0].namespace, node, read=dict)
+        return get_time(lease or {}, "spec", "renewTime")
+
+    def recent_log(self, pod: Pod, age: timedelta) -> str:
+        path = f"/api/v1/namespaces/{quote(pod.namespace, safe='')}/pods/{quote(pod.name, safe='')}/log"
+        log = self.client.get_raw(f"{path}?sinceSeconds={age.total_seconds():.0f}&{_LOG_LIMITS}")
+        return log.decode(errors="replace")
+
     def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:
         key = kind, namespace, selector
         if key not in self._pods_by_query:
-            read = partial(read_pod, now=self.now, earlier_restarts=self.earlier_restarts)
+            read = partial(read_pod, now=self.now, history=self.history)
             self._pods_by_query[key] = self.client.list(kind, namespace, selector, read)
         return self._pods_by_query[key]
 
@@ -147,6 +166,15 @@ class WorkloadReader:
             if get_str(manifest, "metadata", "name") == name:
                 return read(manifest)
         return None
+
+
+def read_cluster(sessions: SessionFactory, clock: Clock, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
+    """Call `evaluate` with a fresh view of the cluster. Return its result, or the error."""
+    try:
+        with sessions() as client:
+            return evaluate(WorkloadReader(client, clock.now() + clock.server_ahead()))
+    except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
+        return error
 
 
 def require_access(client: Client) -> None:

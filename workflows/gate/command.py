@@ -105,8 +105,9 @@ def close_gate(options: ClusterOptions, reason: ReasonOption = "") -> None:
 def skip(  # noqa: PLR0913 - a parameter is a flag
     options: ClusterOptions,
     replacement: Annotated[
-        str, typer.Option(metavar="NAME", help="The open replacement, which is normally named after its old Machine.")
-    ],
+        str | None,
+        typer.Option(metavar="NAME", help="The open replacement, which is normally named after its old Machine."),
+    ] = None,
     hooks_of: Annotated[
         str | None,
         typer.Option(metavar="MACHINE", help="Skip only this machine's afterMachine hooks, and keep the rest."),
@@ -118,12 +119,13 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
     yes: YesOption = False,
     workloads: Annotated[
-        bool, typer.Option("--workloads", help="Skip only the wait for the old Node's workloads, and keep the rest.")
+        bool, typer.Option("--workloads", help="Accept the workloads that are broken now, and keep the rest.")
     ] = False,
 ) -> None:
     """Close an open replacement without its hooks, soak time and checks, or skip only its workloads or some hooks.
 
-    Asks for confirmation. Exits with code 3, and changes nothing, if the replacement is gone or has changed.
+    Only `--workloads` works without `--replacement`. Asks for confirmation. Exits with code 3, and changes nothing, if
+    the replacement is gone or has changed.
     """
     from workflows.gate.skipping import SkipRequest
 
@@ -131,12 +133,14 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     for flag, value in (("--replacement", replacement), ("--hooks-of", hooks_of), ("--since", since)):
         if value == "":
             raise CommandError(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
+    if replacement is None and (since or not workloads):
+        raise CommandError(Exit.USAGE, "--replacement is missing. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:
         message = "--workloads and --hooks-of exclude each other. Next: run the command once for each"
         raise CommandError(Exit.USAGE, message)
 
     request = SkipRequest(
-        replacement_name=replacement,
+        replacement_name=replacement or "",
         hooks_machine_name=hooks_of or "",
         expected_since=since or "",
         only_workloads=workloads,

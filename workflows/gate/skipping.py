@@ -3,18 +3,23 @@
 A replacement that cannot close, for example because a hook fails every time, holds the next machine. This command lets
 the operator edit its record in the RolloutPermit. A record can gain another removal while the operator reads the
 advice, so `--since` ties the command to the removal that they have seen.
+
+`--workloads` also accepts the workloads that the rollout owes elsewhere in the cluster. It then needs no replacement.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from guards.core.explain.skipping import close_record_remedy, skip_hooks_remedy
+from guards.core.gate.conditions.whole_cluster import skip_cluster_remedy
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.baselines import skip_workloads_remedy
 from guards.core.permits import Gate
 from guards.core.poll import Poll
-from guards.core.replacements import Replacement
+from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.wording import join_truncated
 from guards.kube.fields import get_dict, get_list
-from guards.kube.permits import with_status
+from guards.kube.permits import serialize_replacement_records, with_status
 from guards.kube.ports import Object
 from guards.shared.messages.remedies import Risk
 
@@ -27,10 +32,73 @@ class SkipNotApplicable(Exception):
 class SkipRequest:
     """The flags of one `gate skip`. Without `hooks_machine_name` or `only_workloads`, the replacement is closed."""
 
-    replacement_name: str  # normally that of its old Machine
+    replacement_name: str  # normally that of its old Machine; if empty, all that wait only for workloads
     hooks_machine_name: str = ""  # the machine whose `afterMachine` hooks are skipped
     expected_since: str = ""  # the `Replacement.started_at_rfc3339` that the operator has seen; if empty, any
-    only_workloads: bool = False  # drop only the record's baseline
+    only_workloads: bool = False  # drop only the record's baseline, and accept what the rollout owes
+
+
+class Skip(NamedTuple):
+    """The effect of one `gate skip` on the RolloutPermit as it is now."""
+
+    prompt: str  # what the operator must confirm; it differs if the effect does
+    body: Object
+    success_message: str
+
+
+def plan_skip(poll: Poll, request: SkipRequest) -> Skip:
+    """Raises SkipNotApplicable."""
+    gate = gate_of(poll.snapshot)
+    if not request.replacement_name:
+        return _plan_skip_of_all_workloads(poll, gate)
+    record = find_record_to_skip(gate, request)
+    return Skip(skip_prompt(poll, record, request), apply_skip(gate, request), skip_success_message(record, request))
+
+
+def _plan_skip_of_all_workloads(poll: Poll, gate: Gate) -> Skip:
+    records = [
+        record for record in gate.records.replacements if record.awaits_only_workloads and record.workload_baseline
+    ]
+    if not records and not _owed_names(gate):
+        raise SkipNotApplicable("no workload holds the rollout")
+
+    cluster = poll.snapshot.cluster
+    prompt = f"Cluster {cluster.namespace}/{cluster.name}: {skip_cluster_remedy(poll).text}."
+    for record in records:
+        prompt += f"\nThat ends the wait for the workloads after {record}, since {record.started_at_rfc3339}."
+    prompt += f"{_describe_owed(gate)}\nThe next machine may then go."
+    return Skip(prompt, _without_workload_waits(gate, records), "Accepted the workloads that are broken now")
+
+
+def _owed_names(gate: Gate) -> tuple[str, ...]:
+    return gate.records.cluster_baseline.owed_names if gate.records.cluster_baseline else ()
+
+
+def _describe_owed(gate: Gate) -> str:
+    if not _owed_names(gate):
+        return ""
+    return f"\nFor the rest of this rollout, these may stay broken: {join_truncated(_owed_names(gate))}."
+
+
+def _without_workload_waits(gate: Gate, records: list[Replacement]) -> Object:
+    """Return the RolloutPermit without the baselines of these records, and with nothing owed."""
+    entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
+    compared_names = []
+    for record in records:
+        entries[record.name] = _without_key(entries[record.name], "baseline")
+        compared_names += map(str, record.workload_baseline.workloads if record.workload_baseline else ())
+    changes: Object = {"replacements": entries} if entries else {}
+
+    if baseline := gate.records.cluster_baseline:
+        # No survey may have seen yet what a comparison has found. The next one keeps only what is still broken.
+        accepted = replace(
+            baseline,
+            accepted_names=(*baseline.accepted_names, *baseline.owed_names),
+            excused_names=tuple(dict.fromkeys((*baseline.excused_names, *compared_names))),
+            owed_names=(),
+        )
+        changes["workloads"] = serialize_replacement_records(ReplacementRecords(cluster_baseline=accepted))["workloads"]
+    return with_status(gate, changes)
 
 
 def find_record_to_skip(gate: Gate, request: SkipRequest) -> Replacement:
@@ -63,7 +131,7 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
         effect = "No run repeats those hooks. Any soak time and checks still follow."
     elif request.only_workloads:
         remedy = skip_workloads_remedy(poll, record)
-        effect = "The next machine may then go, and is compared on its own."
+        effect = f"The next machine may then go, and is compared on its own.{_describe_owed(gate_of(poll.snapshot))}"
     else:
         remedy = close_record_remedy(poll, record)
         effect = "The next machine may then go as soon as its own checks, if it has any, pass."
@@ -76,7 +144,11 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
 
 def apply_skip(gate: Gate, request: SkipRequest) -> Object:
     """Return the RolloutPermit as `gate skip` writes it. Raises SkipNotApplicable."""
-    name = find_record_to_skip(gate, request).name
+    record = find_record_to_skip(gate, request)
+    if request.only_workloads:
+        return _without_workload_waits(gate, [record])
+
+    name = record.name
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
     if request.hooks_machine_name:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
@@ -84,8 +156,6 @@ def apply_skip(gate: Gate, request: SkipRequest) -> Object:
         pending = get_list(entry, "pending")
         entry["pending"] = [hooks for hooks in pending if hooks["machine"] != request.hooks_machine_name]
         entries[name] = entry
-    elif request.only_workloads:
-        entries[name] = _without_key(entries[name], "baseline")
     else:
         del entries[name]
     return with_status(gate, {"replacements": entries})

@@ -11,7 +11,8 @@ from guards.probes.context import ProbeTools
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, PrometheusCheck
 from guards.simulator.simulation import Simulation
-from guards.workloads.monitor import SessionFactory, make_session_factory
+from guards.workloads.monitor import make_session_factory
+from guards.workloads.reader import SessionFactory
 
 
 @dataclass(frozen=True, slots=True)

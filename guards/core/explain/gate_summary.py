@@ -11,20 +11,24 @@ from guards.core.explain.back_off import short_window_findings
 from guards.core.explain.manual_repairs import manual_repair_findings
 from guards.core.explain.unused_permits import unused_permit_findings
 from guards.core.gate import commands
+from guards.core.gate.conditions.whole_cluster import describe_owed, is_whole_cluster_wait, skip_cluster_remedy
 from guards.core.gate.conditions.workloads import find_broken_workloads
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals, find_unpermitted_updates
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.checks import is_routine_wait
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import join_truncated
+from guards.core.workloads import WorkloadBaseline
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Purpose, multi_command_remedy
 from guards.shared.messages.text import printable
+from guards.shared.node_test import NodeTest
 
 _MAX_OVERRIDE_NOTE_LENGTH = 200  # an override's author and reason are free text
 _MAX_OUTLINE_ENTRIES = 3
@@ -116,6 +120,10 @@ def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
             text = f"at the last comparison, {broken.text}"
             yield Finding(broken.rule, text, broken.pool, remedies=broken.remedies, key=broken.key)
 
+    baseline = rollout_baseline(poll)
+    if baseline and baseline.owed_names and not any(map(is_whole_cluster_wait, waits)):
+        yield Finding("workload", describe_owed(baseline), remedies=(skip_cluster_remedy(poll),))
+
 
 def _replacement_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a status finding for each replacement in progress, stating what it is waiting for."""
@@ -139,6 +147,20 @@ def _uncompared_workload_findings(poll: Poll) -> Iterator[Finding]:
             yield Finding("baseline", f"{record.name} has no baseline, so only the control plane's pods are compared")
         elif baseline.omitted_count:
             yield Finding("baseline", f"{baseline.omitted_count} further workloads of {record.name} are not compared")
+        if baseline and poll.parameters.tests_nodes:
+            yield from _unowed_test_findings(baseline)
+
+
+def _unowed_test_findings(baseline: WorkloadBaseline) -> Iterator[Finding]:
+    """Yield the node tests that the successor need not pass. A baseline without taints is unread, or predates them."""
+    unowed = [test for test in NodeTest if test not in baseline.passed_tests]
+    if baseline.taints is None or not unowed:
+        return
+    if NodeTest.KUBELET in unowed:
+        text = f"the node test is absent or unreadable on {baseline.node_name}, so its successor is not tested"
+    else:
+        text = f"{baseline.node_name} did not pass these node tests, so its successor need not: {', '.join(unowed)}"
+    yield Finding("baseline", text, remedies=(commands.CHECK_INSTALLATION,))
 
 
 def _override_findings(poll: Poll) -> Iterator[Finding]:

@@ -7,12 +7,14 @@ comparison with that baseline. Both take requests to the workload cluster, which
 from collections.abc import Iterator
 from datetime import timedelta
 
+from guards.core.gate.conditions.whole_cluster import is_whole_cluster_wait, needs_last_survey, needs_survey
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import build_comparison, find_stored_baseline, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
@@ -33,7 +35,32 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
     for record in watched_records(poll):
         if comparison := build_comparison(poll, record):
             comparisons.append(comparison)
-    return WorkloadQueries(baseline_node_names=tuple(_nodes_without_a_baseline(poll)), comparisons=tuple(comparisons))
+    return WorkloadQueries(
+        baseline_node_names=tuple(_nodes_without_a_baseline(poll)),
+        comparisons=tuple(comparisons),
+        needs_survey=_is_survey_due(poll),
+        cluster_baseline=rollout_baseline(poll),
+    )
+
+
+def _is_survey_due(poll: Poll) -> bool:
+    """Return whether the run waits for nothing but a survey, or something is broken. A survey lists all pods."""
+    if needs_last_survey(poll):
+        return True
+    if rollout_baseline(poll) and any(wait.rule == "workload" and wait.urgent for wait in poll.run_state.waits):
+        return True  # the operator who is paged should see all that is broken
+
+    for turn in plan(poll):
+        for removal in turn.removals:
+            waits = [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]
+            if any(map(is_whole_cluster_wait, waits)):
+                return True
+            is_next = (
+                all(wait.rule in ("baseline", "hook") for wait in waits) if waits else removal in turn.allowed_removals
+            )
+            if is_next and needs_survey(poll, turn.pool, removal):
+                return True
+    return False
 
 
 def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:

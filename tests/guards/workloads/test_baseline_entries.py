@@ -66,7 +66,7 @@ def test_owner_is_recorded_once_with_its_counts(kind, stored):
 
 def test_baseline_names_its_node_and_time():
     assert baseline([], node(OLD, {HOSTNAME: "rack-1"})) == WorkloadBaseline(
-        node_name=OLD, hostname="rack-1", read_at=BEFORE
+        node_name=OLD, hostname="rack-1", read_at=BEFORE, taints=()
     )
 
 
@@ -84,7 +84,8 @@ def test_at_most_250_entries_are_kept_with_daemonsets_first(total, omitted):
 @pytest.mark.parametrize(
     ("count", "ran", "ago", "works"),
     [
-        (2, 60, 10, True),
+        (1, 60, 10, True),
+        (2, 60, 79, False),
         (3, 60, 79, False),
         (3, 60, 80, True),
         (3, 599, 30, False),

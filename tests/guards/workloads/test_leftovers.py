@@ -46,11 +46,13 @@ def test_leftover_holds_nothing_once_its_namesake_is_ready():
     assert losses(BEFORE, LEFTOVER + NAMESAKE) == []
 
 
+@pytest.mark.parametrize("others", [[], exporter(OTHER, down(OTHER)), pinned(f"collector-{NEW}", NEW, up(NEW))])
+def test_leftover_holds_nothing_if_the_successor_needs_no_namesake(others):
+    assert losses(BEFORE, LEFTOVER + others) == []
+
+
 HOLDS = {
-    "no namesake": LEFTOVER,
     "the namesake crashes": LEFTOVER + exporter(NEW, down(NEW)),
-    "only another Node has one": LEFTOVER + exporter(OTHER, up(OTHER)),
-    "the successor has another application": LEFTOVER + pinned(f"collector-{NEW}", NEW, up(NEW)),
     "the Node still exists": [node(OLD), *LEFTOVER, *NAMESAKE],
     "no operator owns it": exporter(OLD, pending(), owned=False) + NAMESAKE,
 }
@@ -82,13 +84,14 @@ def test_leftover_of_a_successor_that_was_reverted_holds_nothing():
 def test_name_can_have_the_hostname_label_or_its_hash(suffix):
     nodes = node(OLD, {HOSTNAME: "rack-1"}), node(NEW, {HOSTNAME: "rack-2"})
     before, leftover = (pinned(f"exporter-{suffix('rack-1')}", "rack-1", state) for state in (up(OLD), pending()))
-    assert losses(before, leftover, *nodes) == ["shop/exporter-NODE"]
+    crashing = pinned(f"exporter-{suffix('rack-2')}", "rack-2", down(NEW))
+    assert losses(before, leftover + crashing, *nodes) == ["shop/exporter-NODE"]
     assert losses(before, leftover + pinned(f"exporter-{suffix('rack-2')}", "rack-2", up(NEW)), *nodes) == []
 
 
 @pytest.mark.parametrize("name", ["exporter-NODE", f"exporter-{OLD}", "exporter-*"])
 def test_waiver_can_name_the_node_or_stand_for_it(name):
-    assert losses(BEFORE, LEFTOVER, waivers=(validate_waiver(f"workload/shop/{name}"),)) == []
+    assert losses(BEFORE, HOLDS["the Node still exists"], waivers=(validate_waiver(f"workload/shop/{name}"),)) == []
 
 
 @pytest.mark.parametrize("name", ["exporter", "exporter-manager", f"exporter-{OLD}s", f"exporter-{OTHER}"])

@@ -179,7 +179,8 @@ TAINTED = {"spec": {"taints": [{"key": "node.cilium.io/agent-not-ready", "effect
 
 @pytest.mark.parametrize("version", [1, 2])
 def test_new_taint_that_keeps_a_daemonset_away_holds(version):
-    (regression,) = compare(app("DaemonSet", up(OLD)), app("DaemonSet", version=version), new=node(NEW) | TAINTED)
+    taint, regression = compare(app("DaemonSet", up(OLD)), app("DaemonSet", version=version), new=node(NEW) | TAINTED)
+    assert taint.waiver_name == "taint/node.cilium.io/agent-not-ready"
     assert f"shop/web has no pod on Node {NEW}" in regression.text
     assert "node.cilium.io/agent-not-ready:NoSchedule" in regression.text
 

@@ -1,9 +1,12 @@
 """What is read from a pod: its owner, and Kubernetes' reason if it does not work."""
 
+from datetime import datetime, timedelta
+
 import pytest
 
+from guards.core.workloads import RestartHistory
 from guards.workloads.pods import read_pod
-from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, restarted, up
+from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, restarted, stamp, up
 
 
 def with_container(**status):
@@ -53,9 +56,10 @@ def test_pod_may_await_a_volume_while_no_container_has_started():
 @pytest.mark.parametrize(
     ("earlier", "count", "ran", "ago", "works"),
     [
-        pytest.param(0, 1, 60, 3, True, id="one restart"),
-        pytest.param(4, 5, 60, 3, True, id="one restart after those of the startup"),
-        pytest.param(4, 4, 60, 3, True, id="only those of the startup"),
+        pytest.param(0, 1, 60, 9, False, id="just restarted"),
+        pytest.param(0, 1, 60, 10, True, id="one restart"),
+        pytest.param(4, 5, 60, 10, True, id="one restart after those of the startup"),
+        pytest.param(4, 4, 60, 10, True, id="only those of the startup"),
         pytest.param(4, 6, 60, 50, False, id="two restarts"),
         pytest.param(0, 2, 60, 599, False, id="outlasted its last run, but not the back-off"),
         pytest.param(0, 2, 60, 600, True, id="recovered"),
@@ -68,25 +72,47 @@ def test_pod_may_await_a_volume_while_no_container_has_started():
 )
 def test_only_repeated_crashes_count_on_a_node_that_has_passed(earlier, count, ran, ago, works):
     _, item = app("DaemonSet", restarted(NEW, AFTER, ago=ago, count=count, ran=ran))
-    pod = read_pod(item, AFTER, {"shop/web-0/main": earlier})
+    item["status"]["startTime"] = stamp(AFTER - timedelta(days=1))
+    pod = read_pod(item, AFTER, RestartHistory(restart_counts={"shop/web-0/main": earlier}))
     assert pod.is_healthy is works
     assert pod.restart_counts == {"shop/web-0/main": count}
+
+
+@pytest.mark.parametrize(("ago", "works"), [(199, False), (200, True)])
+def test_container_recovers_once_it_has_outlasted_its_average_run(ago, works):
+    _, item = app("DaemonSet", restarted(NEW, AFTER, ago=ago, count=4, ran=30))
+    ended_at = item["status"]["containerStatuses"][0]["lastState"]["terminated"]["finishedAt"]
+    item["status"]["startTime"] = stamp(datetime.fromisoformat(ended_at) - timedelta(seconds=800))
+    assert read_pod(item, AFTER, RestartHistory()).is_healthy is works
+
+
+@pytest.mark.parametrize(("usual", "ran", "works"), [(900, 449, False), (900, 450, True), (0, 1, True)])
+def test_run_is_short_only_if_it_is_below_half_of_the_usual_one(usual, ran, works):
+    _, item = app("Deployment", restarted(NEW, AFTER, ago=15, count=9, ran=ran))
+    assert read_pod(item, AFTER, RestartHistory({"Deployment shop/web": usual})).is_healthy is works
+
+
+def test_container_that_cannot_start_has_no_long_run():
+    _, item = app("DaemonSet", down(NEW))
+    failed = {"reason": "StartError", "exitCode": 128, "startedAt": "1970-01-01T00:00:00Z", "finishedAt": stamp(AFTER)}
+    item["status"]["containerStatuses"][0] |= {"restartCount": 2, "lastState": {"terminated": failed}}
+    assert read_pod(item, AFTER, RestartHistory()).is_crashing
 
 
 def test_repeated_crashes_count_without_their_times():
     _, item = app("DaemonSet", up(NEW))
     item["status"]["containerStatuses"][0] |= {"restartCount": 2, "state": {"running": {}}}
-    assert read_pod(item, AFTER, {}).unhealthy_reason == "container main: it keeps restarting"
+    assert read_pod(item, AFTER, RestartHistory()).unhealthy_reason == "container main: it keeps restarting"
 
 
 def test_init_container_that_has_completed_after_restarts_is_no_crash():
     _, item = app("DaemonSet", up(NEW))
     done = {"name": "init", "ready": True, "restartCount": 3, "state": {"terminated": {"exitCode": 0}}}
     item["status"]["initContainerStatuses"] = [done]
-    assert read_pod(item, AFTER, {}).is_healthy
+    assert read_pod(item, AFTER, RestartHistory()).is_healthy
 
 
 def test_container_that_waits_after_repeated_crashes_keeps_the_kubelets_reason():
     _, item = app("DaemonSet", down(NEW))
     item["status"]["containerStatuses"][0]["restartCount"] = 3
-    assert read_pod(item, AFTER, {}).unhealthy_reason == "container main: CrashLoopBackOff"
+    assert read_pod(item, AFTER, RestartHistory()).unhealthy_reason == "container main: CrashLoopBackOff"

@@ -181,7 +181,7 @@ def test_reading_has_the_restarts_of_daemon_sets_but_not_of_deployments():
 
 @pytest.mark.parametrize(("earlier_count", "is_passing"), [(3, True), (2, False)])
 def test_second_look_counts_the_restarts_since_the_node_passed(earlier_count, is_passing):
-    watched = Watched([node(NEW), *app("DaemonSet", restarted(NEW, AFTER, count=4))])
+    watched = Watched([node(NEW), *app("DaemonSet", restarted(NEW, AFTER, count=4, ago=10))])
     watched.comparison = replace(watched.comparison, restart_counts={"shop/web-0/main": earlier_count})
     watched.monitor.ask(WorkloadQueries(comparisons=(watched.comparison,)))
     assert watched.run(0).is_passing is is_passing
@@ -236,15 +236,16 @@ def test_daemon_thread_refreshes_every_second_until_it_is_stopped(monkeypatch):
 
     def stop_at_the_second_wait(seconds):
         thread = threading.current_thread()
-        waits.append((thread.name, thread.daemon, seconds))
-        return len(waits) > 1
+        wait = (thread.name, thread.daemon, seconds)
+        waits.append(wait)
+        return waits.count(wait) > 1
 
     monkeypatch.setattr(stop, "wait", stop_at_the_second_wait)
     earlier_threads = set(threading.enumerate())
     watched.monitor.start(stop)
     for thread in set(threading.enumerate()) - earlier_threads:
         thread.join(30)
-    assert waits == [("workloads", True, 1)] * 2
+    assert sorted(waits) == [("survey", True, 1)] * 2 + [("workloads", True, 1)] * 2
     assert watched.reads == 1
 
 

@@ -23,8 +23,8 @@ def test_no_machine_goes_and_the_log_names_the_file_to_apply():
 
 
 @pytest.mark.thorough
-def test_run_is_refused_if_the_crd_cannot_store_the_successors_that_have_passed(monkeypatch):
-    monkeypatch.setattr(permits, "STATUS_FIELDS", permits.STATUS_FIELDS - {"passed"})
+def test_run_is_refused_if_the_crd_cannot_store_the_baseline_of_the_cluster(monkeypatch):
+    monkeypatch.setattr(permits, "STATUS_FIELDS", permits.STATUS_FIELDS - {"workloads"})
     lab = WithWorkloads("w")
     assert "apply gate-crd.yaml" in lab.run(60).sentence
     assert lab.removed == []

@@ -264,18 +264,15 @@ def test_unreadable_successor_holds():
     assert lab.removed == removed
 
 
-def test_restarts_at_startup_and_one_later_add_no_wait(monkeypatch):
-    def duration(lab):
+def test_restarts_at_startup_and_one_later_add_no_wait():
+    def duration(lab, lives):
         lab.startup_restarts = 4
-        lab.lives = {name: [MINUTE] for name in ("cp-4", "cp-5", "cp-6", "w-4", "w-5")}
+        lab.lives = dict.fromkeys(("cp-4", "cp-5", "cp-6", "w-4", "w-5"), lives)
         run = lab.run()
         run.succeeded()
         return lab.seconds
 
-    with_second_look = duration(Restarting("cp", "w"))
-    monkeypatch.setattr(workload_rules, "second_look_waits", lambda *_: ())
-    monkeypatch.setattr("guards.core.gate.queries.watched_records", lambda _: ())
-    assert with_second_look == duration(Restarting("cp", "w"))
+    assert duration(Restarting("cp", "w"), [MINUTE]) == duration(Restarting("cp", "w"), [])
 
 
 @pytest.mark.parametrize(("pause", "removed"), [(MINUTE, 3), (20 * MINUTE, 6)])

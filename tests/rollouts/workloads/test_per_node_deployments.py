@@ -6,7 +6,7 @@ import pytest
 
 from tests.guards.workloads.test_leftovers import pinned
 from tests.rollouts.workloads.test_broken_successor import Operated
-from tests.support.applications import pending, up
+from tests.support.applications import down, pending, up
 
 pytestmark = pytest.mark.thorough
 
@@ -14,14 +14,15 @@ OLD = ["w-1", "w-2", "w-3"]
 
 
 class WithLeftovers(Operated):
-    serves_new_nodes = True
+    works_on_new_nodes = True
 
     def workload_objects(self):
         objects = super().workload_objects()
         present = self.node_names()
-        for node in {*OLD, *(present if self.serves_new_nodes else ())}:
+        for node in {*OLD, *present}:
+            state = up(node) if node in OLD or self.works_on_new_nodes else down(node)
             for app in ("collector", "exporter"):
-                objects += pinned(f"{app}-{node}", node, up(node) if node in present else pending())
+                objects += pinned(f"{app}-{node}", node, state if node in present else pending())
         return objects
 
 
@@ -33,7 +34,7 @@ def test_rollout_finishes_if_each_successor_gets_its_own():
 
 def test_waiver_that_is_printed_for_the_first_machine_fits_the_others():
     lab = WithLeftovers("w")
-    lab.serves_new_nodes = False
+    lab.works_on_new_nodes = False
     run = lab.run(180)
     assert lab.removed == ["w-1"]
     waivers = re.findall(r"workload/[^\s,]+", lab.explain(run))

@@ -24,7 +24,7 @@ from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
-from guards.workloads.monitor import SessionFactory
+from guards.workloads.reader import SessionFactory
 from workflows.library.runs import RunError, resolve_target, translate_errors
 from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import (

@@ -15,12 +15,14 @@ from typing import NamedTuple
 
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.freed import FreedHost
+from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import (
     needs_workload_comparison,
     revert_commit_remedy,
     skip_workloads_remedy,
 )
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
@@ -29,6 +31,7 @@ from guards.core.replacements import Replacement
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
+from guards.core.workloads import ClusterBaseline
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, suggest_rerun
 from guards.shared.messages.text import split_clauses
@@ -58,6 +61,23 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
     for record in known_open_replacements(situation):
         if record.removal_started_at:
             yield _open_replacement_notice(situation, record, submit_remedies)
+    baseline = rollout_baseline(situation.poll)
+    if baseline and baseline.owed_names:
+        yield _owed_workloads_notice(situation.poll, baseline, submit_remedies)
+
+
+def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
+    message = "A workload has broken during the rollout, and no run is active"
+    cause = describe_owed(baseline)
+    return Insight(
+        level=Level.WARNING,
+        rule="workload",
+        what=f"{message}: {cause}",
+        impact="Until they work again, no healthy machine goes, and no run succeeds.",
+        headline=message,
+        details=(cause,),
+        remedies=(revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
+    )
 
 
 def _held_plans(poll: Poll) -> list[PoolGatePlan]:
@@ -95,7 +115,7 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
 
 
 def awaits_a_run(situation: Situation) -> bool:
-    """Return whether a removal or an open replacement waits for a run."""
+    """Return whether a removal, an open replacement or the last survey of the workloads waits for a run."""
     poll = situation.poll
     if not are_all_pools_gated(poll.snapshot):
         return False
@@ -105,7 +125,7 @@ def awaits_a_run(situation: Situation) -> bool:
         # Without the WorkflowTemplate, any pool may have a soak time, a check or a hook.
         if needs_run_to_complete(poll, record) or not situation.mode.has_template:
             return True
-    return bool(_held_plans(poll))
+    return bool(_held_plans(poll)) or needs_last_survey(poll)
 
 
 def _open_replacement_notice(

@@ -15,7 +15,7 @@ The last two successors that have passed are still watched, because a fault can 
 (`with_passed_records`).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
@@ -34,6 +34,7 @@ from guards.core.workloads import (
     COMPARISON_STABLE_FOR,
     CONTROL_PLANE_COMPONENTS,
     MAX_READING_AGE,
+    MAX_REGRESSIONS,
     STATIC_POD,
     BaselineComparison,
     ComparisonReading,
@@ -147,7 +148,8 @@ def needs_workload_comparison(poll: Poll, record: Replacement) -> bool:
     """Return whether the replacement is complete only once its baseline works again."""
     if not poll.parameters.compares_workloads or record.is_scale_down:
         return False
-    return record.workload_baseline is not None and bool(record.workload_baseline.workloads)
+    baseline = record.workload_baseline
+    return baseline is not None and (bool(baseline.workloads) or baseline.taints is not None)
 
 
 def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | None:
@@ -162,7 +164,9 @@ def build_comparison(poll: Poll, record: Replacement) -> BaselineComparison | No
         return None
     available_at = record.available_at.replace(microsecond=0)  # the RolloutPermit stores whole seconds
     restart_counts = record.restart_counts if record.passed_at else None
-    return BaselineComparison(record.workload_baseline, successor.node_name, available_at, restart_counts)
+    cluster_baseline = tracked_records(poll).cluster_baseline
+    usual_runs = cluster_baseline.usual_run_seconds if cluster_baseline else {}
+    return BaselineComparison(record.workload_baseline, successor.node_name, available_at, restart_counts, usual_runs)
 
 
 def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
@@ -230,29 +234,45 @@ def _failed_comparison_wait(poll: Poll, record: Replacement, reading: Comparison
             awaited_description=subject,
         )
 
-    described = reading.regressions[:_MAX_DESCRIBED_REGRESSIONS]
-    first_regression, *further_regressions = described
+    return Wait(
+        "workload",
+        describe_regressions(reading.regressions),
+        key=record.name,
+        remedies=regression_remedies(poll, reading.regressions, stop_waiting),
+        urgent=is_stuck,
+        awaited_description=subject,
+    )
+
+
+def describe_regressions(regressions: Sequence[Regression]) -> str:
+    described = regressions[:_MAX_DESCRIBED_REGRESSIONS]
+    text = "; ".join(regression.text for regression in described)
+    if omitted_count := len(regressions) - len(described):
+        text += f"; and {omitted_count} more"
+    return text
+
+
+def regression_remedies(poll: Poll, regressions: Sequence[Regression], skip: Remedy) -> tuple[Remedy, ...]:
+    """Return how to inspect the regressions, and then to revert the commit, `skip` the wait or waive them."""
+    first_regression, *further_regressions = regressions[:_MAX_DESCRIBED_REGRESSIONS]
     remedies = list(first_regression.remedies)
     for regression in further_regressions:
         # The first remedy of each regression is a `kubectl describe`, and one of those is enough.
         # The other remedies fix its PersistentVolumeClaims.
         remedies += regression.remedies[1:]
-    remedies += [revert_commit_remedy(poll), stop_waiting, *_waiver_remedies(poll, reading.regressions)]
-    reason = "; ".join(regression.text for regression in described)
-    if omitted_count := len(reading.regressions) - len(described):
-        reason += f"; and {omitted_count} more"
-    return Wait(
-        "workload", reason, key=record.name, remedies=tuple(remedies), urgent=is_stuck, awaited_description=subject
-    )
+    return (*remedies, revert_commit_remedy(poll), skip, *_waiver_remedies(poll, regressions))
 
 
 def _waiver_remedies(poll: Poll, regressions: Iterable[Regression]) -> tuple[Remedy, ...]:
     """Return the remedy that waives these regressions. It starts a new run, because a run never rereads its settings.
 
     There is none if one of them is a component of the control plane, which a waiver would give up on every machine.
+    Nor is there one if they are too many to list.
     """
     names = [regression.waiver_name for regression in regressions]
-    if any(f"kube-system/{component}" in names for component in (*CONTROL_PLANE_COMPONENTS, "etcd")):
+    if len(names) > MAX_REGRESSIONS or any(
+        f"kube-system/{component}" in names for component in (*CONTROL_PLANE_COMPONENTS, "etcd")
+    ):
         return ()
     waive = Step(waiver_instructions("workload", *names))
     stop = Step("stop the run", commands.cli(poll, "stop"))

@@ -35,6 +35,7 @@ from guards.core.gate.replacements.baselines import (
     with_passed_records,
 )
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.replacements.cluster_baseline import with_cluster_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.gate.replacements.hooks import after_hook_waits, are_after_hooks_due, find_successor, has_machine_hooks
 from guards.core.gate.replacements.soak import replacement_soak_waits, soak_time
@@ -107,7 +108,9 @@ def current_records(poll: Poll) -> ReplacementRecords:
     A record that is opened again here is among the `open_replacements` only once it has been stored.
     """
     records, closed = poll.memoize(_compute_records)
-    return with_passed_records(poll, records, closed) if poll.parameters.enforce else records
+    if not poll.parameters.enforce:
+        return records
+    return with_cluster_baseline(poll, with_passed_records(poll, records, closed))
 
 
 def _compute_records(poll: Poll) -> tuple[ReplacementRecords, list[Replacement]]:

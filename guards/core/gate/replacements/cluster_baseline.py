@@ -1,0 +1,103 @@
+"""Keep the cluster's baseline: what was broken when the rollout began, and what has broken since.
+
+The survey before a rollout's first permit creates it, and each later survey renews what the rollout owes. It is stored
+in the RolloutPermit, so it outlasts a stop and a new commit. It is dropped once a run has nothing left to replace, and
+a last survey finds nothing owed. `guards.core.gate.conditions.whole_cluster` decides what waits for it.
+"""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from guards.core.gate.machines.health import spec_applied_at
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement, ReplacementRecords
+from guards.core.workloads import MAX_READING_AGE, BrokenWorkload, ClusterBaseline, Survey
+from guards.shared.preconditions import is_waived
+
+
+def rollout_baseline(poll: Poll) -> ClusterBaseline | None:
+    """Return the stored baseline if its rollout has begun. Until then, each survey replaces it."""
+    records = tracked_records(poll)
+    baseline = records.cluster_baseline
+    if baseline is None or not poll.parameters.compares_workloads:
+        return None
+    if records.replacements or poll.run_state.preparations:  # a hook may have drained a Node already
+        return baseline
+    has_new_machine = any(spec_applied_at(machine) >= baseline.read_at for machine in poll.snapshot.machines)
+    return baseline if has_new_machine else None
+
+
+def latest_survey(poll: Poll) -> Survey | None:
+    """Return the last survey that has succeeded, unless it was made for the beginning of a rollout or the reverse."""
+    reading = poll.snapshot.workload_readings.survey
+    if reading is None or reading.survey is None:
+        return None
+    return reading.survey if reading.survey.is_first == (rollout_baseline(poll) is None) else None
+
+
+def has_current_survey(poll: Poll) -> bool:
+    reading = poll.snapshot.workload_readings.survey
+    if reading is None or reading.error or latest_survey(poll) is None:
+        return False
+    return poll.now - reading.read_at <= MAX_READING_AGE
+
+
+def owed_workloads(poll: Poll) -> list[BrokenWorkload]:
+    """Return what worked when the rollout began, and did not work at the latest survey."""
+    baseline, survey = rollout_baseline(poll), latest_survey(poll)
+    if baseline is None or survey is None:
+        return []
+
+    unblamed_names = {*baseline.accepted_names, *_excused_names(baseline, survey)}
+    owed_names = set(baseline.owed_names)
+    owed = []
+    for workload in survey.broken:
+        if workload.name in unblamed_names:
+            continue
+        if is_waived(poll.parameters.waive, "workload", workload.regression.waiver_name):
+            continue
+        is_new = workload.created_at is not None and workload.created_at > baseline.read_at
+        if workload.name in owed_names or not is_new:
+            owed.append(workload)
+    return owed
+
+
+def _excused_names(baseline: ClusterBaseline, survey: Survey) -> tuple[str, ...]:
+    """Return the broken workloads that were excused before, or were updated while they worked."""
+    excused_names, owed_names = set(baseline.excused_names), set(baseline.owed_names)
+    names = []
+    for workload in survey.broken:
+        if workload.name in excused_names or (workload.was_updated and workload.name not in owed_names):
+            names.append(workload.name)
+    return tuple(names)
+
+
+def with_cluster_baseline(poll: Poll, records: ReplacementRecords) -> ReplacementRecords:
+    """Return the records to store, with the result of the latest survey."""
+    is_settled = is_rollout_at_its_end(poll, records.replacements) and has_current_survey(poll)
+    if not poll.parameters.compares_workloads or (is_settled and not owed_workloads(poll)):
+        return replace(records, cluster_baseline=None)
+    return replace(records, cluster_baseline=_renewed_baseline(poll))
+
+
+def _renewed_baseline(poll: Poll) -> ClusterBaseline | None:
+    baseline, survey = rollout_baseline(poll), latest_survey(poll)
+    if survey is None:
+        return tracked_records(poll).cluster_baseline
+    if baseline is None:
+        return ClusterBaseline(
+            read_at=survey.began_at,
+            accepted_names=(*(workload.name for workload in survey.broken), *survey.idle_names),
+            usual_run_seconds=survey.usual_run_seconds,
+        )
+
+    owed_names = tuple(workload.name for workload in owed_workloads(poll))
+    return replace(baseline, owed_names=owed_names, excused_names=_excused_names(baseline, survey))
+
+
+def is_rollout_at_its_end(poll: Poll, open_records: Collection[Replacement]) -> bool:
+    """Return whether the run has replaced all its machines, so that only the cluster's baseline is left."""
+    if open_records or poll.parameters.repair or poll.run_state.workflow.is_stopping or rollout_baseline(poll) is None:
+        return False
+    return not any(machine.outdated_reasons for machine in poll.machines)

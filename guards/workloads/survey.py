@@ -1,0 +1,133 @@
+"""Survey the whole workload cluster: which Deployments, StatefulSets and DaemonSets do not work now.
+
+A survey lists all pods, and keeps only a few values of each. `guards.core.gate.replacements.cluster_baseline` decides
+which of the broken workloads count against the rollout.
+"""
+
+import sys
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from functools import partial
+
+from guards.core.workloads import BrokenWorkload, Regression, Survey
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
+from guards.kube.ports import Object
+from guards.storage.volumes import NODE, POD
+from guards.workloads import messages
+from guards.workloads.controllers import CONTROLLER_KINDS, Controller
+from guards.workloads.needs import NodeRequirements, read_node_capabilities
+from guards.workloads.pods import Pod, read_pod
+from guards.workloads.reader import WorkloadReader
+from guards.workloads.templates import TemplateWatch
+
+_NO_REQUIREMENTS = NodeRequirements()
+
+
+@dataclass(slots=True)
+class _PodTally:
+    """The pods of one workload, or a single pod."""
+
+    workload_name: str
+    works: bool = False  # whether any of them does
+    worst_pod: Pod | None = None  # one that is crashing, or else one that does not work
+    usual_run: timedelta | None = None
+
+    def add(self, other: "_PodTally") -> None:
+        self.works |= other.works
+        if other.worst_pod and not (self.worst_pod and self.worst_pod.is_crashing):
+            self.worst_pod = other.worst_pod
+        self.usual_run = min(filter(None, (self.usual_run, other.usual_run)), default=None)
+
+
+def list_controllers(reader: WorkloadReader) -> list[Controller]:
+    return [controller for kind in CONTROLLER_KINDS for controller in reader.controllers(kind, CLUSTER_WIDE)]
+
+
+def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
+    """Return what does not work. Without `reader.history`, also return how often the workloads restart."""
+    tallies = _tally_pods(reader)
+    controllers = list_controllers(reader)  # after the pods, so that any template which they have is seen
+    templates.observe(controllers, reader.now)
+
+    idle_names = []
+    broken = []
+    node_names: set[str] | None = None
+    for controller in controllers:
+        name = str(controller)
+        tally = tallies.get(name)
+        if not controller.wanted_pods and (tally is None or controller.kind != "DaemonSet"):
+            idle_names.append(name)
+            continue
+        regression = _find_regression(controller, tally or _PodTally(name), counts_crashes=reader.history is not None)
+        if regression is None:
+            continue
+
+        if controller.pinned_node and node_names is None:
+            node_names = _list_node_names(reader)
+        if controller.pinned_node and controller.pinned_node not in (node_names or ()):
+            idle_names.append(name)
+            continue
+        broken.append(BrokenWorkload(name, regression, controller.created_at, templates.was_updated(name)))
+        templates.note_broken(name, reader.now)
+
+    return Survey(
+        began_at=reader.now.replace(microsecond=0),
+        is_first=reader.history is None,
+        broken=tuple(broken),
+        idle_names=tuple(idle_names),
+        usual_run_seconds=_usual_run_seconds(tallies) if reader.history is None else {},
+    )
+
+
+def _find_regression(controller: Controller, tally: _PodTally, *, counts_crashes: bool) -> Regression | None:
+    pod = tally.worst_pod
+    if pod and pod.is_crashing and (counts_crashes or not tally.works):
+        return messages.broken_pod_regression(controller, "keeps crashing", pod, claims=[])
+    if tally.works:
+        return None
+    if pod:
+        return messages.broken_pod_regression(controller, "has no working pod", pod, claims=[])
+    return messages.missing_replica_regression(controller, "has no working pod")
+
+
+def _usual_run_seconds(tallies: dict[str, _PodTally]) -> dict[str, int]:
+    seconds_by_name = {}
+    for name, tally in tallies.items():
+        if tally.works and tally.worst_pod and tally.worst_pod.is_crashing:
+            seconds_by_name[name] = 0
+        elif tally.works and tally.usual_run:
+            seconds_by_name[name] = int(tally.usual_run.total_seconds())
+    return seconds_by_name
+
+
+def _tally_pods(reader: WorkloadReader) -> dict[str, _PodTally]:
+    tallies: dict[str, _PodTally] = {}
+    for tally in reader.client.list(POD, CLUSTER_WIDE, ANY_LABELS, partial(_tally_pod, reader)):
+        if tally is None:
+            continue
+        if tally.workload_name in tallies:
+            tallies[tally.workload_name].add(tally)
+        else:
+            tallies[tally.workload_name] = tally
+    return tallies
+
+
+def _tally_pod(reader: WorkloadReader, manifest: Object) -> _PodTally | None:
+    """Return little enough of the pod to keep every pod of a large cluster in memory, even if all are broken."""
+    pod = read_pod(manifest, reader.now, reader.history)
+    if pod.has_ended or not pod.is_recreated_on_eviction:
+        return None
+    tally = _PodTally(sys.intern(pod.workload_name), works=pod.is_healthy, usual_run=pod.usual_run)
+    if not pod.is_healthy:
+        tally.worst_pod = replace(pod, labels={}, node_requirements=_NO_REQUIREMENTS, claim_names=(), restart_counts={})
+    return tally
+
+
+def _list_node_names(reader: WorkloadReader) -> set[str]:
+    """Return the name and the hostname of each Node."""
+
+    def read(manifest: Object) -> tuple[str, str]:
+        node = read_node_capabilities(manifest)
+        return node.name, node.hostname
+
+    return {name for names in reader.client.list(NODE, CLUSTER_WIDE, ANY_LABELS, read) for name in names}
