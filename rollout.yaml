@@ -18,6 +18,7 @@ preconditions:                 # verified before each permit: docs/checks.md#pre
   localVolumes: true           # no machine has a node-local volume that `storage` does not cover; needs `connect`
   allVolumes: true             # `storage` or `volumes` accounts for every bound volume: docs/storage.md
   workloads: true              # what worked on a replaced Node works again before the next one goes; needs `connect`
+  nodeTest: true               # a new Node's pod network and DNS work; `connect` deploys a DaemonSet for that
   hosts: true                  # each freed host comes back; one without a BMC needs `rebootFreed`, below
   talosctl: {tag: v1.13.9}     # the Talos configuration is valid; `capi-rollout doctor` checks the tag
   images: true                 # the images of a new machine exist; the pods must reach its installer image

@@ -21,6 +21,7 @@ preconditions:
   localVolumes: true
   allVolumes: true
   workloads: true
+  nodeTest: true
   images: true
   talosctl: {tag: v1.12.6}
 

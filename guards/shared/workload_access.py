@@ -6,6 +6,7 @@ their kubeconfigs in the management cluster.
 
 from dataclasses import dataclass
 
+from guards.shared import node_test
 from guards.shared.storage import StorageKind
 
 WORKLOAD_READ_SECONDS = 40.0
@@ -58,6 +59,8 @@ WORKLOAD_ACCESS = (
     AccessRule("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)),
 )
 """What `preconditions.workloads` needs."""
+NODE_TEST_ACCESS = (AccessRule(_CORE_GROUP, ("pods/log",), verbs=("get",), namespace=node_test.NAMESPACE),)
+"""What `preconditions.nodeTest` needs beyond that."""
 
 
 def connected_marker_key(namespace: str, cluster: str) -> str:

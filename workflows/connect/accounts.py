@@ -15,6 +15,7 @@ from guards.shared.workload_access import (
     HEARTBEAT_ACCESS,
     KUBECONFIGS_SECRET,
     LOCAL_VOLUME_ACCESS,
+    NODE_TEST_ACCESS,
     STORAGE_CLASS_ACCESS,
     STORAGE_SYSTEM_ACCESS,
     WORKLOAD_ACCESS,
@@ -126,6 +127,8 @@ def _precondition_grants(site: Site) -> Iterator[AccessRule]:
         yield from STORAGE_SYSTEM_ACCESS
     if site.preconditions.workloads:
         yield from WORKLOAD_ACCESS
+    if site.preconditions.node_test:
+        yield from NODE_TEST_ACCESS
 
 
 def _grants_for_check(check: ObjectCheck) -> Iterator[AccessRule]:

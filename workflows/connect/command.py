@@ -34,7 +34,7 @@ from workflows.terminal.target import build_target, unused_flag_warnings
 from workflows.yamls.header import was_exported_by_a_program
 
 if TYPE_CHECKING:
-    from workflows.connect.accounts import Account
+    from workflows.connect.connection import ConnectRequest
 
 EXAMPLES = """\b
 examples:
@@ -67,15 +67,18 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     store_only: Annotated[
         bool, typer.Option("--store-only", help="Change only the stored kubeconfigs, not the workload cluster.")
     ] = False,
-    undo: Annotated[bool, typer.Option("--undo", help="Remove the accounts and their kubeconfigs.")] = False,
+    undo: Annotated[
+        bool, typer.Option("--undo", help="Remove the accounts, their kubeconfigs and the node test.")
+    ] = False,
     yes: YesOption = False,
     output: OutputOption = OutputFormat.TABLE,
 ) -> None:
     """Create the workload cluster's ServiceAccounts with the least rights that rollout.yaml needs, and store their
-    kubeconfigs for the runs.
+    kubeconfigs for the runs. With preconditions.nodeTest, also deploy the node test.
 
     Repeat it when you change checks, storage, preconditions or hooks: it also removes what is no longer needed. Asks
-    before it grants a right that amounts to admin, or replaces a kubeconfig that it did not write.
+    before it deploys the node test, grants a right that amounts to admin, or replaces a kubeconfig that it did
+    not write.
     """
     from workflows.connect.connection import ConnectRequest, resolve_workload_access
 
@@ -100,7 +103,7 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
             "with --print", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context, server=server
         )
         print_warnings(warnings)
-        _print_manifests(request.accounts, output)
+        _print_manifests(request, output)
         return
 
     access = resolve_workload_access(kubeconfig, workload_kubeconfig, workload_context)
@@ -119,13 +122,13 @@ def _confirm_warnings(warnings: list[str], *, yes: bool) -> None:
     confirm(yes=yes)
 
 
-def _print_manifests(accounts: tuple["Account", ...], output: OutputFormat) -> None:
+def _print_manifests(request: "ConnectRequest", output: OutputFormat) -> None:
     from workflows.connect import objects
     from workflows.yamls import plain as yamls
 
-    print_warnings(objects.admin_warnings(accounts, live={}))
+    print_warnings(objects.admin_warnings(request.accounts, live={}))
 
-    manifests = objects.build_account_objects(accounts)
+    manifests = objects.build_objects(request.accounts, request.node_test_image)
     names = "\n".join(str(objects.object_ref(manifest)) for manifest in manifests)
     document = {"apiVersion": "v1", "kind": "List", "items": manifests}
     yaml_text = yamls.dump_all(manifests).rstrip("\n")

@@ -7,10 +7,10 @@ through GitOps, and only the kubeconfigs are written.
 The CLI and the Python API both run a `ConnectRequest`. It calls `Connector.connect`, which works in this order:
 
 1. Read both clusters (`preview_changes`), and have the operator confirm any warnings.
-2. Create or update the accounts and their roles.
+2. Create or update the node test, the accounts and their roles.
 3. Build a kubeconfig from each account's token, and test it.
 4. Write the kubeconfigs to the *store*, which is a set of Secrets in the runs' namespace.
-5. Delete the accounts that are no longer needed.
+5. Delete the accounts that are no longer needed, and the node test if it is off.
 
 In the public methods of `Connector`, `client` reaches the workload cluster.
 """
@@ -31,10 +31,11 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.connect import objects, proof
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account, describe_grant, required_accounts
 from workflows.connect.kubeconfigs import STORE_LABEL, KubeconfigStore
-from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, ObjectRef, WriteRequest
+from workflows.connect.objects import ACCESS_LABEL, ACCOUNT_KINDS, KINDS, NODE_TEST_NAMESPACE, ObjectRef, WriteRequest
 from workflows.connect.volumes import detect, list_pool_keys, volume_policy
 from workflows.connect.workload import WorkloadCluster
 from workflows.site import Cluster, Site
+from workflows.site.sections.preconditions import NODE_TEST_IMAGE
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
@@ -65,8 +66,8 @@ class ConnectPreview:
     """What `connect` has read before its first write."""
 
     store: KubeconfigStore
-    desired_objects: list[Object]  # what the accounts need in the workload cluster
-    live_objects: dict[ObjectRef, Object] = field(repr=False)  # the accounts' objects that exist there now
+    desired_objects: list[Object]  # what the accounts and the node test need in the workload cluster
+    live_objects: dict[ObjectRef, Object] = field(repr=False)  # those of their objects that exist there now
     warnings: list[str]  # what the operator must agree to
 
 
@@ -83,6 +84,7 @@ class Connector:
 
     Their accounts would look obsolete, so the operator is asked before any account is removed.
     """
+    node_test_image: str = ""  # empty if the cluster is not to have the node test
     change_messages: list[str] = field(default_factory=list, init=False)
 
     def preview_changes(self, client: Client, accounts: tuple[Account, ...], *, store_only: bool) -> ConnectPreview:
@@ -95,21 +97,26 @@ class Connector:
         namespaces: set[str] = set()
         for account in accounts:
             namespaces.update(grant.namespace for grant in account.grants if grant.namespace)
+        if self.node_test_image:
+            namespaces.discard(NODE_TEST_NAMESPACE.name)  # it is one of the test's objects
         _require_namespaces(client, namespaces, f"cluster {self.workload_cluster}, where the config file needs rights")
         if store_only:  # with no desired or live objects, `connect` changes no objects in the workload cluster
             return ConnectPreview(
                 store, desired_objects=[], live_objects={}, warnings=list(store.warnings(secret_names))
             )
 
-        desired = objects.build_account_objects(accounts)
-        live = _read_account_objects(client, desired)
+        desired = objects.build_objects(accounts, self.node_test_image)
+        live = _read_workload_objects(client, desired)
+        if self.node_test_image and objects.is_terminating_namespace(live.get(NODE_TEST_NAMESPACE, {})):
+            cause = f"{NODE_TEST_NAMESPACE} is still being deleted in cluster {self.workload_cluster}"
+            raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next: repeat the command once it is gone")
         if conflicts := objects.find_unmanaged(desired, live):
             raise CommandError(
                 Exit.REFUSED,
                 f"connect did not create {', '.join(map(str, conflicts))}. Nothing was changed. Next: if they come "
                 "from --print, update them there and pass --store-only; otherwise delete them",
             )
-        warnings = list(objects.admin_warnings(accounts, live))
+        warnings = [*objects.admin_warnings(accounts, live), *objects.node_test_warnings(self.node_test_image, live)]
         if self.may_lack_hooks:
             warnings += _removal_warnings(desired, live)
         warnings += store.warnings(secret_names)
@@ -139,8 +146,8 @@ class Connector:
         return server
 
     def undo(self, client: Client | None) -> None:
-        """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts."""
-        live = _read_account_objects(client, desired=()) if client else {}
+        """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts and node test."""
+        live = _read_workload_objects(client, desired=()) if client else {}
         store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes(kubeconfigs={})
         self._apply(self.workload_cluster.management_client, store_writes, cluster="management")
         if client:
@@ -194,7 +201,7 @@ class Connector:
 
 def _send(client: Client, write: WriteRequest) -> None:
     ref = objects.object_ref(write.body)
-    kind = ACCOUNT_KINDS[ref.kind]
+    kind = KINDS[ref.kind]
     if write.verb == "create":
         client.create(kind, ref.namespace, write.body)
     elif write.verb == "update":
@@ -207,8 +214,8 @@ def _send(client: Client, write: WriteRequest) -> None:
 
 def _removal_warnings(desired: list[Object], live: Mapping[ObjectRef, Object]) -> Iterator[str]:
     for write in objects.plan_deletions(desired, live):
-        kind, _, name = objects.object_ref(write.body)
-        if kind == "ServiceAccount":
+        kind, namespace, name = objects.object_ref(write.body)
+        if kind == "ServiceAccount" and namespace == ACCOUNT_NAMESPACE:
             yield (
                 f"{name} would be removed, but a hook that your Python program has exported may need it. "
                 "Call connect_cluster from that program instead"
@@ -231,8 +238,13 @@ def _explain_failure(write: WriteRequest) -> Iterator[None]:
         raise CommandError(error.exit, f"cannot {write}: {cause}. Next: {advice}") from None
 
 
-def _read_account_objects(client: Client, desired: Iterable[Object]) -> dict[ObjectRef, Object]:
-    refs = map(objects.object_ref, desired)
+def _read_workload_objects(client: Client, desired: Iterable[Object]) -> dict[ObjectRef, Object]:
+    """Return the live objects of the accounts, and those of the node test even if it is no longer desired."""
+    manifests = list(desired)
+    with suppress(NotFound, Forbidden):  # an operator who never deployed the test needs no right to look for it
+        client.get(NAMESPACE, CLUSTER_WIDE, NODE_TEST_NAMESPACE.name)
+        manifests += objects.build_objects(accounts=(), node_test_image=NODE_TEST_IMAGE)  # only for their names
+    refs = map(objects.object_ref, manifests)
     return _read_objects(client, ACCOUNT_KINDS.values(), namespace=ACCOUNT_NAMESPACE, label=ACCESS_LABEL, refs=refs)
 
 
@@ -257,7 +269,7 @@ def _read_objects(
     for ref in refs:
         if ref not in live:
             with suppress(NotFound):
-                live[ref] = client.get(ACCOUNT_KINDS[ref.kind], ref.namespace, ref.name)
+                live[ref] = client.get(KINDS[ref.kind], ref.namespace, ref.name)
     return live
 
 
@@ -308,6 +320,13 @@ class ConnectRequest:
     def accounts(self) -> tuple[Account, ...]:
         return required_accounts(self.site, self.cluster_config) if self.cluster_config else ()
 
+    @property
+    def node_test_image(self) -> str:
+        """The image of the node test, or "" if the cluster is not to have the test."""
+        if self.cluster_config is None or not self.site.enforces(self.cluster_config):
+            return ""
+        return self.site.preconditions.node_test_image
+
     def storage_notes(self, workload: Client) -> list[str]:
         """Return the notes on storage in the workload cluster that the config file does not cover."""
         if self.cluster_config is None or not self.site.enforces(self.cluster_config):
@@ -334,7 +353,12 @@ class ConnectRequest:
         require_url(server)
         workload = WorkloadCluster(management, self.cluster_namespace, self.cluster_name)
         connector = Connector(
-            workload, self.runs_namespace, confirm=confirm, report_progress=report, may_lack_hooks=self.may_lack_hooks
+            workload,
+            self.runs_namespace,
+            confirm=confirm,
+            report_progress=report,
+            may_lack_hooks=self.may_lack_hooks,
+            node_test_image=self.node_test_image,
         )
 
         if self.cluster_config is None:

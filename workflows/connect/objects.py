@@ -1,4 +1,4 @@
-"""Build the objects of the `connect` command's accounts, and plan the writes to the workload cluster. No I/O.
+"""Build the objects of the `connect` command, and plan the writes to the workload cluster. No I/O.
 
 An account consists of a ServiceAccount, a token Secret, and a role with its binding for each namespace. The functions
 compare the desired objects, which the config file needs, with the `live` ones in the cluster.
@@ -8,14 +8,17 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from guards.checks.objects import NAMESPACE
 from guards.kube.access import SECRET, Kind
-from guards.kube.fields import get_label, get_list
+from guards.kube.fields import get_label, get_list, get_str
 from guards.kube.ports import Object
+from guards.shared import node_test
 from guards.shared.naming import KEY_PREFIX
 from guards.shared.workload_access import AccessRule
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account, describe_grant
 from workflows.connect.admin import explain_admin_risk
 from workflows.manifests.metadata import build_manifest, build_metadata
+from workflows.manifests.node_test.objects import build_node_test
 
 RBAC = "rbac.authorization.k8s.io"
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
@@ -25,9 +28,13 @@ _RBAC_KINDS = tuple(
 )
 ACCOUNT_KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *_RBAC_KINDS)}
 """In the order of creation: Kubernetes deletes a token whose ServiceAccount does not exist."""
+DAEMON_SET = Kind("DaemonSet", "apps", "daemonsets", ("v1",))
+_POD_KINDS = (Kind("ConfigMap", "", "configmaps", ("v1",)), Kind("Service", "", "services", ("v1",)), DAEMON_SET)
+KINDS = {kind.name: kind for kind in (NAMESPACE, *ACCOUNT_KINDS.values(), *_POD_KINDS)}
+"""The kinds of the accounts and of the node test, in the order of creation."""
 
 ACCESS_LABEL = f"{KEY_PREFIX}workload-access"
-"""The label of every object of the accounts, also of those that a GitOps tool applies."""
+"""The label of every object of the accounts and the node test, also of those that a GitOps tool applies."""
 MANAGED_BY = "app.kubernetes.io/managed-by"
 CONNECT_MANAGER = "capi-rollout-connect"
 """The value of MANAGED_BY on the objects that `connect` created. It changes and deletes no others."""
@@ -42,6 +49,10 @@ class ObjectRef(NamedTuple):
         if self.namespace:
             return f"{self.kind} {self.namespace}/{self.name}"
         return f"{self.kind} {self.name}"
+
+
+NODE_TEST_NAMESPACE = ObjectRef(NAMESPACE.name, "", node_test.NAMESPACE)
+NODE_TEST_DAEMON_SET = ObjectRef(DAEMON_SET.name, node_test.NAMESPACE, node_test.DAEMON_SET)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,12 +81,16 @@ def with_labels(manifest: Object, labels: Mapping[str, str]) -> Object:
     return manifest | {"metadata": metadata}
 
 
-def build_account_objects(accounts: Iterable[Account]) -> list[Object]:
-    """Return the objects of the accounts. Their Secrets are empty: Kubernetes fills in the tokens."""
-    manifests = []
+def build_objects(accounts: Iterable[Account], node_test_image: str) -> list[Object]:
+    """Return the objects of the node test, if it has an image, and of the accounts.
+
+    The test comes first, because an account has a Role in its namespace. The accounts' Secrets are empty: Kubernetes
+    fills in the tokens.
+    """
+    manifests = build_node_test(node_test_image) if node_test_image else []
     for account in accounts:
-        manifests += [with_labels(manifest, {ACCESS_LABEL: "true"}) for manifest in _account_objects(account)]
-    return manifests
+        manifests += _account_objects(account)
+    return [with_labels(manifest, {ACCESS_LABEL: "true"}) for manifest in manifests]
 
 
 def _account_objects(account: Account) -> Iterator[Object]:
@@ -136,20 +151,35 @@ def plan_upserts(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) ->
         else:
             # Keep the live metadata, which has the resourceVersion and other tools' labels.
             desired_fields = {key: value for key, value in desired_object.items() if key != "metadata"}
+            if _includes(live_object.get("spec"), desired_object.get("spec")):
+                desired_fields.pop("spec", None)  # the live one also has the API server's defaults
             updated = with_labels(live_object | desired_fields, desired_object["metadata"]["labels"])
             if updated != live_object:
                 yield WriteRequest("update", updated)
 
 
+def _includes(live: object, desired: object) -> bool:
+    """Return whether `live` equals `desired`, apart from further keys in its mappings."""
+    if isinstance(live, dict) and isinstance(desired, dict):
+        return all(_includes(live.get(key), value) for key, value in desired.items())
+    if isinstance(live, list) and isinstance(desired, list):
+        return len(live) == len(desired) and all(map(_includes, live, desired))
+    return live == desired
+
+
+def is_terminating_namespace(live_object: Object) -> bool:
+    return live_object.get("kind") == NAMESPACE.name and bool(get_str(live_object, "metadata", "deletionTimestamp"))
+
+
 def plan_deletions(desired: Iterable[Object], live: Mapping[ObjectRef, Object]) -> list[WriteRequest]:
-    """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
+    """Return the deletions of what `connect` created and is no longer wanted, in the reverse order of creation."""
     desired_refs = {object_ref(manifest) for manifest in desired}
     to_delete = []
     for ref, live_object in live.items():
-        if ref not in desired_refs and is_managed_by_connect(live_object):
+        if ref not in desired_refs and is_managed_by_connect(live_object) and not is_terminating_namespace(live_object):
             to_delete.append(ref)
 
-    creation_order = list(ACCOUNT_KINDS)
+    creation_order = list(KINDS)
     to_delete.sort(key=lambda ref: creation_order.index(ref.kind), reverse=True)
     return [WriteRequest("delete", live[ref]) for ref in to_delete]
 
@@ -161,6 +191,16 @@ def admin_warnings(accounts: Iterable[Account], live: Mapping[ObjectRef, Object]
             reason = explain_admin_risk(grant)
             if reason and not _is_granted(account, grant, live):
                 yield f"{account.name} may {describe_grant(grant)}. That amounts to admin: {reason}"
+
+
+def node_test_warnings(image: str, live: Mapping[ObjectRef, Object]) -> Iterator[str]:
+    """Yield a warning if the node test would start to run this image."""
+    containers = get_list(live.get(NODE_TEST_DAEMON_SET, {}), "spec", "template", "spec", "containers")
+    if image and image not in [get_str(container, "image") for container in containers]:
+        yield (
+            f"preconditions.nodeTest runs an unprivileged pod on every Node, which must be able to pull {image} "
+            f"({NODE_TEST_DAEMON_SET})"
+        )
 
 
 def _is_granted(account: Account, grant: AccessRule, live: Mapping[ObjectRef, Object]) -> bool:

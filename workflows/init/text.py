@@ -38,6 +38,7 @@ preconditions:               # verified before each permit: docs/checks.md#preco
   localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
   allVolumes: true           # `storage` or `volumes` accounts for every bound volume: docs/storage.md
   workloads: true            # what worked on a replaced Node works again before the next one goes; needs `connect`
+  nodeTest: true             # a new Node's pod network and DNS work; `connect` deploys a DaemonSet for that
 {hosts_line}\
 {talosctl_line}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image

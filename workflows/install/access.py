@@ -108,6 +108,9 @@ def _describe_changes(request: ConnectRequest, preview: ConnectPreview) -> tuple
     details = []
     for account in request.accounts:
         details += [f"{account.name} may {describe_grant(grant)}" for grant in account.grants]
+    for write in objects.plan_upserts(preview.desired_objects, preview.live_objects):
+        if objects.object_ref(write.body) == objects.NODE_TEST_DAEMON_SET:
+            details.append(f"deploy the node test: {write}")
     details += map(str, objects.plan_deletions(preview.desired_objects, preview.live_objects))
     secrets = ", ".join(f"{request.runs_namespace}/{account.kubeconfig_secret_name}" for account in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
@@ -143,6 +146,7 @@ def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRou
         confirm=_reject_warnings,  # a preview asks for no confirmation
         report_progress=print_message,
         may_lack_hooks=request.may_lack_hooks,
+        node_test_image=request.node_test_image,
     )
     try:
         with workload.open_client(route.kubeconfig, route.context) as workload_client:

@@ -209,7 +209,8 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
     Use it if your program adds hooks with `workload_rules`: the command does not know their accounts.
 
     Raises:
-        RunError: It failed, or needs `yes` for a right that amounts to admin or to replace a hand-made kubeconfig.
+        RunError: It failed, or needs `yes` to deploy the node test, to grant a right that amounts to admin, or to
+            replace a hand-made kubeconfig.
     """
     messages: list[str] = []
 

@@ -5,7 +5,8 @@ permits, and `admission/validations.py` has the rules by which the gate admits a
 
 `rbac` and `checks` say who may do what. `settings` carries the config file's values to the steps, in the text that
 `settings_text` writes. `sizes` has the limits that a large fleet meets, and `customize` what a user may change.
-`cluster` generates a cluster's pools, and `events` has the models for `workflows/sensor.py`.
+`cluster` generates a cluster's pools, and `events` has the models for `workflows/sensor.py`. `node_test/` is not
+exported: `connect` deploys it in a workload cluster.
 
 Hera takes a second to load. Commands such as `doctor` import from here too, so keep what they use free of Hera.
 """

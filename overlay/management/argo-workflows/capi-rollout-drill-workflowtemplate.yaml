@@ -234,7 +234,7 @@ spec:
             deadline: "48h"
           default/homelab:
             automaticRuns: trigger
-            preconditions: references,talosctl,hosts,images,localVolumes,workloads
+            preconditions: references,talosctl,hosts,images,localVolumes,workloads,nodeTest
             allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers

@@ -20,8 +20,9 @@ PATH = re.compile(
     r"/(?P<plural>[a-z]+)(?:/(?P<name>[^/]+))?"
 )
 BUILT_IN = {
-    "": ("v1", "Namespace Node Secret Service ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
+    "": ("v1", "Namespace Node ConfigMap Secret Service ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
     "rbac.authorization.k8s.io": ("v1", "Role RoleBinding ClusterRole ClusterRoleBinding"),
+    "apps": ("v1", "DaemonSet"),
     "coordination.k8s.io": ("v1", "Lease"),
     "authorization.k8s.io": ("v1", ""),
     "cluster.x-k8s.io": ("v1beta2", "Cluster Machine"),

@@ -33,7 +33,7 @@ def doctor_row(world):
 def test_a_printed_line_works_in_the_file_that_init_wrote(init, unguarded, choice, key):
     init.workload.put(unguarded, item("v1", "Namespace", "ceph"))
     lines = printed_lines(init.run("init").stderr)
-    assert printed_lines(init.connect().stderr) == lines
+    assert printed_lines(init.connect("--yes").stderr) == lines
     row = doctor_row(init)
     assert row["result"] == "bad"
     assert printed_lines(row["next"]) == lines
@@ -56,7 +56,7 @@ def test_doctor_passes_no_volumes_unread_and_only_warns_where_a_run_does(world):
 def test_doctor_asks_about_a_system_without_volumes_with_the_runs_account(init):
     init.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
     entry, _check = printed_lines(init.run("init").stderr)
-    init.connect()
+    init.connect("--yes")
     (role,) = init.workload.all("ClusterRole").values()
     assert {"apiGroups": ["piraeus.io"], "resources": ["linstorsatellites"], "verbs": ["list"]} in role["rules"]
     assert doctor_row(init)["result"] == "bad"

@@ -51,7 +51,7 @@ def test_broken_daemon_set_costs_the_example_one_machine() -> None:
     [
         ({"protect": True}, [OFF + "protect: strict"]),
         ({"protect": False, "preconditions": {}}, [OFF + "protect, preconditions"]),
-        ({"preconditions": PRECONDITIONS | {"workloads": False}}, [OFF + "preconditions.workloads"]),
+        ({"preconditions": PRECONDITIONS | {"workloads": False, "nodeTest": False}}, [OFF + "preconditions.workloads"]),
         ({"preconditions": PRECONDITIONS | {"hosts": False}}, [OFF + "preconditions.hosts"]),
         ({"preconditions": PRECONDITIONS | {"hosts": False}, "hosts": {"rebootFreed": True}}, []),
         ({"preconditions": PRECONDITIONS | {"hosts": False}, "clusters": [DOCKER]}, []),

@@ -128,6 +128,11 @@ def disks_shown(lab):
     assert lab.status()["safeguards"]["storage"] == ["cloudnativepg (disks kept)"]
 
 
+def node_test_forgotten(lab):
+    opt_in("preconditions")(lab)
+    assert lab.verified() == {"safeguard"}
+
+
 def switch(key):
     return [(REMOVED, forgotten(key)), (False, opt_out(key))]
 
@@ -146,7 +151,8 @@ VERDICTS = {
     "preconditions.references": switch("preconditions.references"),
     "preconditions.localVolumes": [(REMOVED, harmless), (False, rejected)],
     "preconditions.allVolumes": switch("preconditions.allVolumes"),
-    "preconditions.workloads": switch("preconditions.workloads"),
+    "preconditions.workloads": [(REMOVED, harmless), (False, rejected)],
+    "preconditions.nodeTest": [(REMOVED, node_test_forgotten), (False, opt_in("preconditions"))],
     "preconditions.hosts": switch("preconditions.hosts"),
     "preconditions.images": switch("preconditions.images"),
     "preconditions.talosctl": [(REMOVED, forgotten("preconditions.talosctl"))],

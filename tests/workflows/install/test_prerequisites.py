@@ -198,7 +198,7 @@ def test_only_a_new_config_gets_the_wait_for_workloads(install):
     assert load(config).preconditions.workloads
 
     lines = config.read_text().splitlines(keepends=True)
-    earlier = "".join(line for line in lines if not line.startswith("  workloads:"))
+    earlier = "".join(line for line in lines if not line.startswith(("  workloads:", "  nodeTest:")))
     config.write_text(earlier)
     assert install("--no-apply", "--yes").exit_code == 0
     assert config.read_text() == earlier
@@ -209,6 +209,8 @@ def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_it_lacks(
     run("init", *IMAGE)
     assert "safeguards that are off" not in install("--no-apply").stderr
     config = Path("rollout.yaml")
+    config.write_text(config.read_text().replace("nodeTest: true", "nodeTest: false"))
+    assert "safeguards that are off" not in install("--no-apply").stderr
     config.write_text(config.read_text().replace("workloads: true", "workloads: false"))
     assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr
 

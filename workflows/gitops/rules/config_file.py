@@ -55,6 +55,7 @@ _PRECONDITIONS = (
     "allVolumes",
     "disruptionBudgets",
     "workloads",
+    "nodeTest",
 )
 _SAFEGUARD_KEYS = (
     "enforce",
@@ -185,6 +186,8 @@ def _chooses_watch_mode(entry: ClusterEntry) -> bool:
 def _is_unset(entry: ClusterEntry, key: str) -> bool:
     if key == "preconditions.localVolumes" and entry.is_setting_enabled("preconditions", "allVolumes"):
         return False  # allVolumes includes the local volumes
+    if key == "preconditions.workloads" and entry.is_setting_enabled("preconditions", "nodeTest"):
+        return False  # nodeTest turns it on
     return entry.find_setting(*key.split(".")) is None
 
 

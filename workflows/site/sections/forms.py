@@ -40,6 +40,9 @@ API_VERSION = r"^v[0-9]+((alpha|beta)[0-9]+)?$"
 IMAGE_REPOSITORY = r"^[a-z0-9][a-z0-9.:-]*(/[a-z0-9._-]+)+$"
 IMAGE_TAG = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$"
 DIGEST = r"^sha256:[0-9a-f]{64}$"
+IMAGE_REFERENCE = (
+    rf"^[a-z0-9][a-z0-9._:/-]*(:{_unanchored(IMAGE_TAG)}|(:{_unanchored(IMAGE_TAG)})?@{_unanchored(DIGEST)})$"
+)
 BUS_VERSION = r"^[a-z0-9][a-z0-9.-]*$"
 VOLUME_SIZE = r"^[0-9]+(Mi|Gi|Ti)$"
 SOPS_FILE_NAME = r"^[A-Za-z0-9._-]+\.sops\.yaml$"
@@ -89,6 +92,7 @@ PATTERN_DESCRIPTIONS = {
     TALOS_VERSION: "a Talos version that starts with v, like v1.10",
     API_VERSION: "a version like v1beta2",
     IMAGE_REPOSITORY: "an image like registry.example.org/capi-rollout/guards, without its tag",
+    IMAGE_REFERENCE: "an image with a tag or a digest, like registry.example.org/python:3.13-alpine",
     IMAGE_TAG: "a tag like 0.1.0",
     DIGEST: "sha256: and 64 hexadecimal digits",
     BUS_VERSION: "a version like 2.10.29",

@@ -1,14 +1,16 @@
 """The config key `preconditions`, and its conversion to run parameters."""
 
+import re
 from typing import Annotated
 
-from pydantic import AfterValidator, Field, model_validator
+from pydantic import AfterValidator, Field, field_validator, model_validator
 
-from guards.shared.preconditions import WORKLOADS_ENTRY, Probe, validate_waiver
-from workflows.site.sections.forms import IMAGE_REPOSITORY, ConfigSection, Name
+from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, validate_waiver
+from workflows.site.sections.forms import IMAGE_REFERENCE, IMAGE_REPOSITORY, PATTERN_DESCRIPTIONS, ConfigSection, Name
 from workflows.site.sections.installation import Image
 
 _TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
+NODE_TEST_IMAGE = "docker.io/library/python:3.13-alpine"
 
 
 class TalosctlImage(Image):
@@ -69,6 +71,27 @@ class Preconditions(ClusterPreconditions):
     """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, the
     owners of its other pods, and the labels and resources that they used. Needs `connect`.
     """
+    node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = False
+    """Test pod networking, the API server's Service and DNS from each Node, with a DaemonSet that `connect` deploys. A
+    new Node must pass each test that the old one passed. It turns on `workloads`. Instead of `true`, you can name an
+    image with Python 3.11 or newer, which replaces `docker.io/library/python:3.13-alpine`.
+    """
+
+    @field_validator("node_test", mode="before")
+    @classmethod
+    def _require_boolean_or_image(cls, value: object) -> object:
+        if isinstance(value, bool) or (isinstance(value, str) and re.fullmatch(IMAGE_REFERENCE, value)):
+            return value
+        raise ValueError(f"expected true, false, or {PATTERN_DESCRIPTIONS[IMAGE_REFERENCE]}")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _imply_workloads(cls, section: object) -> object:
+        if not isinstance(section, dict) or not section.get("nodeTest", section.get("node_test")):
+            return section
+        if section.get("workloads") is False:
+            raise ValueError("nodeTest contradicts workloads: false; turn both on, or both off")
+        return {"workloads": True} | section
 
     @model_validator(mode="before")
     @classmethod
@@ -84,6 +107,13 @@ class Preconditions(ClusterPreconditions):
         if section.get(key) is False:
             raise ValueError("allVolumes: true contradicts localVolumes: false; give both the same value")
         return {key: True} | section
+
+    @property
+    def node_test_image(self) -> str:
+        """The image of the node test, or "" if the test is off."""
+        if isinstance(self.node_test, str):
+            return self.node_test
+        return NODE_TEST_IMAGE if self.node_test else ""
 
     @property
     def probes(self) -> str:
@@ -103,6 +133,8 @@ class Preconditions(ClusterPreconditions):
             entries.append(Probe.LOCAL_VOLUMES)
         if self.workloads:
             entries.append(WORKLOADS_ENTRY)
+        if self.node_test:
+            entries.append(NODE_TEST_ENTRY)
         return ",".join(entries)
 
     def probes_with(self, *, storage: bool) -> str:
