@@ -19,6 +19,8 @@ COMPARISON_STABLE_FOR = timedelta(seconds=30)
 """How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
 MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
+MAX_SURVEY_AGE = timedelta(minutes=3)
+"""How long a survey stays valid. On a large cluster, the preconditions before a permit can take a minute."""
 MAX_REGRESSIONS = 25
 """A comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 STATIC_POD = "StaticPod"

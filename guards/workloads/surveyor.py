@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.checks.heartbeats import describe_read_error
-from guards.core.workloads import MAX_READING_AGE, RestartHistory, Survey, SurveyReading, WorkloadQueries
+from guards.core.workloads import MAX_SURVEY_AGE, RestartHistory, Survey, SurveyReading, WorkloadQueries
 from guards.kube.ports import Clock
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.survey import list_controllers, survey_cluster
@@ -63,7 +63,7 @@ class Surveyor:
         age = self.clock.now() - reading.read_at
         if reading.error or reading.survey is None or (baseline and baseline.owed_names):
             return age >= max(_REPEAT_PAUSE, self._read_duration)  # a large cluster gets a rest
-        return reading.survey.is_first != (baseline is None) or age > MAX_READING_AGE
+        return reading.survey.is_first != (baseline is None) or age > MAX_SURVEY_AGE
 
     def _survey(self, queries: WorkloadQueries, asked_since: datetime) -> None:
         baseline = queries.cluster_baseline
@@ -78,8 +78,8 @@ class Surveyor:
         result = read_cluster(self.session_factory, self.clock, survey)
         reading = SurveyReading(read_at=self.clock.now(), asked_since=asked_since)
         if isinstance(result, Exception):
-            previous = self.reading
-            self._reading = replace(reading, survey=previous and previous.survey, error=describe_read_error(result))
+            previous = self.reading.survey if self.reading else None
+            self._reading = replace(reading, survey=previous, error=describe_read_error(result))
         else:
             self._reading = replace(reading, survey=result)
             self._templates_due_at = reading.read_at + _TEMPLATE_PAUSE

@@ -42,3 +42,9 @@ def test_passed_successor_keeps_its_baseline():
     (record,) = parse_gate(stored("successor_passed", RELEASE)["RolloutPermit"]).records.passed
     assert values(record, "name successor passed_at") == ("w-1", "w-4", at("00:01:26"))
     assert list(map(str, record.workload_baseline.workloads)) == ["DaemonSet shop/driver"]
+
+
+def test_earlier_baseline_owes_no_taint_and_no_node_test():
+    records = parse_gate(stored("workload_broken", RELEASE)["RolloutPermit"]).records
+    assert values(records.replacements[0].workload_baseline, "taints tests") == (None, ())
+    assert records.cluster_baseline is None

@@ -83,7 +83,7 @@ def _describe_owed(gate: Gate) -> str:
 def _without_workload_waits(gate: Gate, records: list[Replacement]) -> Object:
     """Return the RolloutPermit without the baselines of these records, and with nothing owed."""
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
-    compared_names = []
+    compared_names: list[str] = []
     for record in records:
         entries[record.name] = _without_key(entries[record.name], "baseline")
         compared_names += map(str, record.workload_baseline.workloads if record.workload_baseline else ())

@@ -23,8 +23,10 @@ from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import findings_with_start
 from guards.core.gate import commands
+from guards.core.gate.conditions.whole_cluster import describe_owed
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.lease_state import LeaseState
 from guards.core.model import Ready
@@ -297,7 +299,7 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
 
 
 def _describe_open_replacements(poll: Poll) -> list[str]:
-    """Describe the open replacements that may not complete without a run."""
+    """Describe the open replacements that may not complete without a run, and what the rollout has broken."""
     is_whole = are_all_available(poll)
     descriptions = []
     for replacement in replacements_to_finish(poll):
@@ -305,6 +307,9 @@ def _describe_open_replacements(poll: Poll) -> list[str]:
             continue
         if needs_run_to_complete(poll, replacement) or not is_whole:
             descriptions.append(f"{replacement} waits for {replacement.wait_message}")
+    baseline = rollout_baseline(poll)
+    if baseline and baseline.owed_names:
+        descriptions.append(describe_owed(baseline))
     return descriptions
 
 

@@ -1,7 +1,8 @@
 """When a replacement is complete, and what it waits for until then. Start at `records`.
 
 Once `machines.tracking` has found the successor, a replacement waits for its `hooks`, whose inputs are in `departures`,
-then for its `soak` time and `checks`, and last for the workloads in its `baselines`.
+then for its `soak` time and `checks`, and last for the workloads in its `baselines`. `cluster_baseline` keeps
+what the whole rollout owes.
 
 `holds.replacements` and `conditions.data_safety` decide which removals an open replacement delays.
 """

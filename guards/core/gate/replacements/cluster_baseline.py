@@ -12,7 +12,7 @@ from guards.core.gate.machines.health import spec_applied_at
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
-from guards.core.workloads import MAX_READING_AGE, BrokenWorkload, ClusterBaseline, Survey
+from guards.core.workloads import MAX_SURVEY_AGE, BrokenWorkload, ClusterBaseline, Survey
 from guards.shared.preconditions import is_waived
 
 
@@ -40,7 +40,7 @@ def has_current_survey(poll: Poll) -> bool:
     reading = poll.snapshot.workload_readings.survey
     if reading is None or reading.error or latest_survey(poll) is None:
         return False
-    return poll.now - reading.read_at <= MAX_READING_AGE
+    return poll.now - reading.read_at <= MAX_SURVEY_AGE
 
 
 def owed_workloads(poll: Poll) -> list[BrokenWorkload]:
