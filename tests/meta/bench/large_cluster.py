@@ -1,4 +1,4 @@
-"""`python -m tests.meta.bench.large_cluster MACHINES poll|permit < KUBECONFIG`: measure a step, and print JSON.
+"""`python -m tests.meta.bench.large_cluster MACHINES poll|permit|survey < KUBECONFIG`: measure a step, and print JSON.
 
 The management cluster is simulated in this process, so its time and memory are included.
 """
@@ -6,20 +6,26 @@ The management cluster is simulated in this process, so its time and memory are 
 import json
 import sys
 import time
+from dataclasses import replace
+from datetime import timedelta
 from io import StringIO
 from unittest.mock import patch
 
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
+from guards.core.workloads import SurveyReading
 from guards.kube.access import Kind, pluralize_kind
 from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
-from guards.parameters import Scope
+from guards.parameters import Parameters, Scope
 from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.runner.poller import Poller
 from guards.shared.preconditions import parse_probes
+from guards.workloads.monitor import WorkloadMonitor, make_session_factory
+from guards.workloads.survey import survey_cluster
+from guards.workloads.surveyor import SURVEY_TIMEOUT
 from tests.meta.bench.poll import peak
 from tests.meta.bench.table import computed
 from tests.support.hosts.racks import Sidero
@@ -82,7 +88,7 @@ def poll(lab: LargeCluster) -> dict:
         return {"seconds": computed(once, 2), "memory": peak(), "unmet": sorted(unmet)}
 
 
-def permit(lab: LargeCluster) -> dict:
+def permit(lab: LargeCluster, **settings: str) -> dict:
     """Run until the first permit. The real time of every evaluation passes on the simulated clock too."""
     evaluate, times = Prober.with_results, []
 
@@ -95,10 +101,48 @@ def permit(lab: LargeCluster) -> dict:
 
     lab.request_seconds = 0.05
     with patch.object(Prober, "with_results", charged):
-        lab.run(240, until=lambda: lab.grants, **SETTINGS)
+        lab.run(600, until=lambda: lab.grants, **SETTINGS | settings)
     return {"seconds": max(times), "permits": len(lab.grants)}
 
 
+def survey(lab: LargeCluster) -> dict:
+    """Like `permit`, with `preconditions.workloads`. A survey arrives only once its real time has passed."""
+    times = []
+
+    def timed(*arguments):
+        began = time.monotonic()
+        result = survey_cluster(*arguments)
+        times.append(time.monotonic() - began)
+        return result
+
+    def refresh(monitor: WorkloadMonitor) -> None:
+        count = len(times)
+        monitor.refresh()
+        if len(times) > count:
+            surveyor = monitor._surveyor
+            reading = replace(surveyor._reading, read_at=lab.now() + timedelta(seconds=times[-1]))
+            surveyor._reading = None
+            lab.after(times[-1], deliver, monitor, reading)
+        else:
+            lab.after(1, refresh, monitor)
+
+    def deliver(monitor: WorkloadMonitor, reading: SurveyReading) -> None:
+        monitor._surveyor._reading = reading
+        monitor.on_new_reading()
+        lab.after(1, refresh, monitor)
+
+    def start_monitor(parameters: Parameters) -> WorkloadMonitor:
+        sessions = make_session_factory(parameters, lambda *_: lab.kubeconfig, SURVEY_TIMEOUT)
+        monitor = WorkloadMonitor(sessions, parameters, lab, lambda: lab.changed.add("Machine"))
+        lab.after(1, refresh, monitor)
+        return monitor
+
+    lab.workloads_of_a_new_pod = start_monitor
+    with patch("guards.workloads.surveyor.survey_cluster", timed):
+        result = permit(lab, preconditions=f"{SETTINGS['preconditions']},workloads")
+    return result | {"seconds": max(times), "surveys": len(times), "memory": peak()}
+
+
 if __name__ == "__main__":
-    measure = {"poll": poll, "permit": permit}[sys.argv[2]]
+    measure = {"poll": poll, "permit": permit, "survey": survey}[sys.argv[2]]
     print(json.dumps(measure(LargeCluster(int(sys.argv[1]), sys.stdin.buffer.read()))))

@@ -12,7 +12,7 @@ from guards.shared.storage import encode_storage
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 from tests.meta.bench.large_cluster import pools
 from tests.meta.bench.stand_ins.argo_nodes import ROOK, LongRun, packed
-from tests.meta.bench.stand_ins.workload import VOLUMES, Workload
+from tests.meta.bench.stand_ins.workload import PODS, VOLUMES, Workload
 from tests.meta.bench.table import ROOT, Row, Sizes
 
 HOOKS = {
@@ -38,6 +38,9 @@ def preconditions(few: int, many: int) -> Iterator[Row]:
     result = measured(many, "permit", delay=0.05)
     figures = f"{result['seconds']:.1f} s; permits: {result['permits']}"
     yield Row("  slowest evaluation at 50 ms a request", figures, f"{WORKLOAD_READ_SECONDS:.0f} s; 1")
+    result = measured(many, "survey")
+    figures = "{seconds:.1f} s, {memory:.0f} MiB; surveys: {surveys}; permits: {permits}".format(**result)
+    yield Row(f"survey of {many * 25 // 3} workloads and {many * PODS} pods", figures, "256 MiB; 1; 1")
 
 
 def measured(machines: int, what: str, delay: float = 0) -> dict:

@@ -2,6 +2,7 @@
 
 A third of the volumes are on Ceph, a third are pinned to a Node, and a third are paths that only their pod locates.
 With a namespace for each Node, that makes the preconditions list every volume, claim and pod.
+The pods of three Nodes belong to 25 Deployments, so 600 Nodes have 18,000 pods and 5,000 workloads.
 """
 
 import json
@@ -18,6 +19,9 @@ SHAPES = {
     "persistentvolumes": ("PersistentVolume", 2_500),
     "persistentvolumeclaims": ("PersistentVolumeClaim", 2_000),
     "pods": ("Pod", 7_000),
+    "deployments": ("Deployment", 6_000),
+    "daemonsets": ("DaemonSet", 6_000),
+    "statefulsets": ("StatefulSet", 6_000),
 }
 """The kind of each resource, and the bytes of one object."""
 
@@ -26,18 +30,28 @@ class Workload(Source):
     def __init__(self, nodes: list[str]) -> None:
         super().__init__()
         self.delay = 0.0
-        self._lists: dict[tuple[str, str], list[str]] = {}
+        self._lists: dict[tuple[str, str, str], list[str]] = {}
         self._fillers = {plural: _filler(size - 400) for plural, (_, size) in SHAPES.items()}
-        for node in nodes:
+        for index, node in enumerate(nodes):
             self._add("nodes", {"name": node, "labels": {HOSTNAME: node}}, {}, ready(True))
+            deployments = 8 if index % 3 else 9
+            for number in range(deployments):
+                self._add_deployment(node, f"app{number}", replicas=len(range(number, PODS, deployments)))
             for number in range(PODS):
-                self._add_application(node, number)
+                self._add_application(node, number, deployment=f"app{number % deployments}")
 
-    def _add_application(self, node: str, number: int) -> None:
+    def _add_deployment(self, node: str, name: str, replicas: int) -> None:
+        template = {"spec": {"containers": [{"name": "main", "image": "example.org/main:1"}]}}
+        spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": template}
+        self._add("deployments", {"name": name, "namespace": f"team-{node}"}, spec, {"readyReplicas": replicas})
+
+    def _add_application(self, node: str, number: int, deployment: str) -> None:
         name = f"data-{node}-{number}"
         head = {"name": name, "namespace": f"team-{node}", "uid": f"uid-{name}"}
         mounts = [{"persistentVolumeClaim": {"claimName": name}}] if number < VOLUMES else []
-        self._add("pods", head, {"nodeName": node, "volumes": mounts}, ready(True))
+        owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"{deployment}-5d4f8c", "controller": True}
+        pod_head = head | {"labels": {"app": deployment}, "ownerReferences": [owner]}
+        self._add("pods", pod_head, {"nodeName": node, "volumes": mounts}, ready(True))
         if not mounts:
             return
         sources = ({"csi": {"driver": "rbd.csi.ceph.com"}}, {"local": {}} | on(node), {"hostPath": {}})
@@ -49,22 +63,32 @@ class Workload(Source):
 
     def _add(self, plural: str, head: dict, spec: dict, status: dict) -> None:
         item = json.dumps({"metadata": head, "spec": spec, "status": status})
+        selectors = ["", f"metadata.name={head['name']}"]
+        if plural == "pods":
+            selectors += [f"spec.nodeName={spec['nodeName']}", f"app={head['labels']['app']}"]
         for namespace in {"", head.get("namespace", "")}:
-            self._lists.setdefault((plural, namespace), []).append(item[:-1])
+            for selector in selectors:
+                self._lists.setdefault((plural, namespace, selector), []).append(item[:-1])
 
     def _answer(self, request: Request) -> Reply:
         Event().wait(self.delay)
         url = urlsplit(request.path)
         *_, scope, namespace, plural = url.path.split("/")
+        if url.path == "/apis/apps":
+            return reply(
+                200, json.dumps({"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1"}]}).encode()
+            )
         if plural not in SHAPES:
             return super()._answer(request)
-        items = self._lists.get((plural, namespace if scope == "namespaces" else ""), [])
         query = parse_qs(url.query)
+        selector = query.get("fieldSelector", query.get("labelSelector", [""]))[0]
+        items = self._lists.get((plural, namespace if scope == "namespaces" else "", selector), [])
         start = int(query.get("continue", ["0"])[0])
         end = start + int(query["limit"][0])
         head = json.dumps({"resourceVersion": "1", "continue": str(end) if end < len(items) else ""})
         page = ",".join(f'{item},"filler":{self._fillers[plural]}}}' for item in items[start:end])
-        body = f'{{"apiVersion":"v1","kind":"{SHAPES[plural][0]}List","metadata":{head},"items":[{page}]}}'
+        version = "apps/v1" if url.path.startswith("/apis/apps") else "v1"
+        body = f'{{"apiVersion":"{version}","kind":"{SHAPES[plural][0]}List","metadata":{head},"items":[{page}]}}'
         return reply(200, body.encode())
 
 
