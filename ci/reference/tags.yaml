@@ -10,8 +10,8 @@ back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
 baseline:
-  means: The run reads [what works on the next machine](workloads.md) or on a recent successor, or cannot read it. The tag also marks a machine whose
-    workloads are not compared, because it was down or went without a permit.
+  means: The run reads [what works on the next machine](workloads.md), on a recent successor or in the whole cluster, or cannot read it. The tag also
+    marks a machine that is not compared, because it was down or went without a permit, and the node tests that an old Node did not pass.
   do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`.
 budget:
   means: No further machine may go down. An unavailable machine, a permit or an earlier pool uses the budget.
@@ -147,6 +147,7 @@ unused-permit:
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
   means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
+    The tag also marks a failed node test, a new taint, and a workload that has broken elsewhere during the rollout.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
     [revert the commit](a-failed-rollout.md#if-you-revert-instead). If the loss is intended, run the
     printed `gate skip --workloads` command.
