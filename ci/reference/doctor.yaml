@@ -84,6 +84,10 @@ last-event:
 namespaces:
   means: The namespaces that `rollout.yaml` names for the runs, the EventBus and the Clusters exist.
   do: Create the namespace, or correct its name.
+node-test:
+  means: In enforce mode, you have set [`preconditions.nodeTest`](install.md#the-node-test). If it is on, its DaemonSet exists, is current, and no
+    test fails on the 20 newest Ready Nodes. A test that fails on a Node does not protect that Node's replacement.
+  do: Set the key to `true` and run `capi-rollout install`, or set it to `false` to end the warning. For a failed test, read the log of that Node's pod.
 notify:
   means: Each cluster has a [receiver or Prometheus alerts](alerts.md). The Secrets of `notify` and `backstopPing` contain a URL.
   do: Set `notify`, or add the key `url` to the Secret.

@@ -323,9 +323,7 @@ class ConnectRequest:
     @property
     def node_test_image(self) -> str:
         """The image of the node test, or "" if the cluster is not to have the test."""
-        if self.cluster_config is None or not self.site.enforces(self.cluster_config):
-            return ""
-        return self.site.preconditions.node_test_image
+        return self.site.node_test_image_of(self.cluster_config) if self.cluster_config else ""
 
     def storage_notes(self, workload: Client) -> list[str]:
         """Return the notes on storage in the workload cluster that the config file does not cover."""

@@ -31,6 +31,7 @@ from workflows.doctor.checks import (
     hooks,
     image,
     installed,
+    node_tests,
     pod_security,
     programs,
     protection,
@@ -338,6 +339,12 @@ CHECKS = (
         ),
         inspect_command=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
         evaluate=workloads.check_workload_comparison,
+    ),
+    DoctorCheck(
+        name="node-test",
+        requirement="enforce mode, recommended: preconditions.nodeTest is set, and its DaemonSet is current and passes",
+        inspect_command="kubectl -n capi-rollout-node-test get pods -o wide",
+        evaluate=node_tests.check_node_tests,
     ),
     DoctorCheck(
         name="undrained",

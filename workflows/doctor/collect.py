@@ -35,6 +35,7 @@ from workflows.doctor import access, expected
 from workflows.doctor.dependencies import claims_of, config_maps_of, select_dependencies
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORAGE_CLASS, ObjectKey
+from workflows.doctor.node_tests import survey_node_tests
 from workflows.live.checks import MAX_PARALLEL_CHECKS, CheckEvaluation, evaluate_checks_once, make_secret_reader
 from workflows.live.gate import Liveness, PolicyTestResult, check_policy
 from workflows.manifests import rbac
@@ -62,6 +63,7 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
         missing_permissions=permissions,
         cluster_access=access.review_access(client, site),
         volume_surveys=_survey_clusters(client, site),
+        node_test_surveys=survey_node_tests(client, site),
         undrained_workloads=_survey_control_planes(client, facts),
         health_check_results=_try_health_checks(client, site),
         gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),

@@ -16,6 +16,7 @@ from guards.storage.volumes import NODE
 from workflows.connect.volumes import VolumeSurvey
 from workflows.doctor.access import ClusterAccess
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, ObjectKey
+from workflows.doctor.node_tests import NodeTestSurvey
 from workflows.live.checks import CheckEvaluation
 from workflows.live.gate import PolicyTestResult
 from workflows.plan.self_managed import cluster_of_node
@@ -51,6 +52,7 @@ class DoctorFacts:
     pending_secret_names: frozenset[str] = frozenset()  # during an installation, those that `connect` has yet to write
     volume_surveys: Mapping[str, VolumeSurvey | str] = field(default_factory=dict)
     """By NAMESPACE/NAME, each Cluster's volumes that the config file does not cover, or the read error."""
+    node_test_surveys: Mapping[str, NodeTestSurvey] = field(default_factory=dict)  # by the Cluster's NAMESPACE/NAME
     health_check_results: tuple[CheckEvaluation, ...] = ()
     protection_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError] = field(default_factory=dict)
     """For each Cluster that has `protect`, the result of testing that admission policy. Keyed by (namespace, name)."""

@@ -187,7 +187,9 @@ def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> D
 
     volume_surveys = dict(facts.volume_surveys)
     undrained_workloads = dict(facts.undrained_workloads)
+    node_test_surveys = dict(facts.node_test_surveys)
     for name in unconnected_names:
+        node_test_surveys.pop(name, None)
         volume_surveys.pop(name, None)
         undrained_workloads.pop(name, None)
     return replace(
@@ -196,5 +198,6 @@ def postpone_access_checks(facts: DoctorFacts, clusters: Sequence[Cluster]) -> D
         cluster_access=tuple(accesses),
         health_check_results=tuple(health_checks),
         volume_surveys=volume_surveys,
+        node_test_surveys=node_test_surveys,
         undrained_workloads=undrained_workloads,
     )

@@ -179,6 +179,10 @@ class SiteKeys(ConfigSection):
             return self.preconditions.model_copy(update={"hosts": True})
         return self.preconditions
 
+    def node_test_image_of(self, cluster: Cluster) -> str:
+        """Return the image of a cluster's node test, or "" if it is not to have the test."""
+        return self.preconditions.node_test_image if self.enforces(cluster) else ""
+
     def protects(self, cluster: Cluster) -> bool:
         """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
         return bool(self._protection_of(cluster))

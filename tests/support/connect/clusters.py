@@ -67,6 +67,8 @@ class Api(Source):
         self.refusals: dict[tuple[str, str], int] = {}
         """The status for a method and plural. The answer quotes the request, as a webhook may."""
         self.issues_tokens = True
+        self.logs: dict[str, Reply] = {}
+        """The answer to a request for a pod's log, by the pod's name."""
         self._numbers = count(1)
         for group, (version, kinds) in BUILT_IN.items():
             self.serve(group, version, *kinds.split())
@@ -112,6 +114,8 @@ class Api(Source):
 
     def _answer(self, request: Request) -> Reply:
         url = urlsplit(request.path)
+        if url.path.endswith("/log"):
+            return self.logs[url.path.split("/")[-2]]
         if not (found := PATH.fullmatch(url.path)):
             served = self.versions.get(url.path.removeprefix("/apis/"))
             group = {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": each} for each in served or ()]}

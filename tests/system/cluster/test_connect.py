@@ -9,6 +9,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -20,6 +21,7 @@ from guards.kube.access import CAPI_GROUP, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import Forbidden
+from guards.shared.node_test import DAEMON_SET, NAMESPACE
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.local_volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
@@ -32,6 +34,7 @@ from workflows.connect.accounts import READER_ACCOUNT, required_accounts
 from workflows.connect.objects import ACCESS_LABEL
 from workflows.doctor.access import review_access
 from workflows.live.checks import make_secret_reader
+from workflows.manifests.node_test import program
 from workflows.site import load
 
 pytestmark = pytest.mark.cluster("tools")
@@ -89,7 +92,9 @@ class Lab:
         return path
 
     def objects(self) -> list[str]:
-        kinds = "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings"
+        kinds = (
+            "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings,configmaps,services,daemonsets"
+        )
         return kubectl(self.workload, "get", kinds, "-A", "-l", ACCESS_LABEL, "-o", "name").split()
 
     def faults(self) -> list[str]:
@@ -184,3 +189,53 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
 
     assert len(lab.tokens) == 6
     assert not [token for token in lab.tokens if token[-40:] in lab.printed]
+
+
+def test_node_test_is_admitted_kept_current_and_removed(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    enabled = {"preconditions": {"nodeTest": True}}
+    lab.connect("--yes", **enabled)
+    assert lab.connect(**enabled).endswith("nothing was changed\n")
+    assert lab.faults() == []
+    read_logs = ("get", "", "pods/log", "")
+    assert [name for name in (*NAMESPACES, NAMESPACE) if read_logs in lab.rights(KUBECONFIGS_SECRET, name)] == [
+        NAMESPACE
+    ]
+
+    lab.connect("--yes", preconditions={"nodeTest": "registry.test/python:3"})
+    daemon_set = json.loads(kubectl(lab.workload, "-n", NAMESPACE, "get", "daemonset", DAEMON_SET, "-o", "json"))
+    spec = daemon_set["spec"]["template"]["spec"]
+    assert spec["containers"][0]["image"] == "registry.test/python:3"
+    dry_run = ("create", "--dry-run=server", "-f", "-")
+    pod = item("v1", "Pod", f"{NAMESPACE}/node-test-x7k2p", spec=spec)
+    kubectl(lab.workload, *dry_run, given=json.dumps(pod))
+    with pytest.raises(AssertionError, match='violates PodSecurity "restricted'):
+        kubectl(lab.workload, *dry_run, given=json.dumps(pod | {"spec": spec | {"securityContext": {}}}))
+
+    the_program_is_understood(lab, monkeypatch)
+
+    lab.connect("--undo")
+    assert lab.objects() == []
+    assert kubectl(lab.workload, "get", "namespace", NAMESPACE, "-o", "jsonpath={.status.phase}") == "Terminating"
+    assert lab.connect("--undo").endswith("nothing was changed\n")
+
+
+def the_program_is_understood(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make the program's requests to the real API server, with a token of the pods' ServiceAccount."""
+    (folder := lab.site.with_name("account")).mkdir()
+    (folder / "token").write_text(kubectl(lab.workload, "-n", NAMESPACE, "create", "token", DAEMON_SET))
+    (folder / "namespace").write_text(NAMESPACE)
+    (folder / "ca.crt").write_bytes((lab.workload.parent / "pki/ca.crt").read_bytes())
+    server = urlsplit(connect(str(lab.workload)).server_url)
+    monkeypatch.setattr(program, "ACCOUNT_FOLDER", folder)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", server.hostname)
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
+    monkeypatch.setenv("NODE_NAME", "host-1")
+    monkeypatch.delenv("NODE_TEST_SERVICE_HOST", raising=False)
+
+    assert (program.try_api().result, program.try_peers().result) == ("pass", "fail")
+    labels = {"labels": {"kubernetes.io/service-name": program.SERVICE}}
+    own = {"addressType": "IPv4", "endpoints": [{"addresses": ["10.244.0.2"], "nodeName": "host-1"}]}
+    create(lab.workload, item("discovery.k8s.io/v1", "EndpointSlice", f"{NAMESPACE}/own", metadata=labels, **own))
+    assert program.try_peers().result == "skip"
+    (folder / "token").write_text("of-another-issuer")
+    assert program.try_api() == ("fail", f"{server.hostname}: HTTP 401 Unauthorized")

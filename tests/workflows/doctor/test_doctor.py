@@ -46,7 +46,7 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
 ) -> None:
     config = folder / "rollout.yaml"
     config.write_text(config.read_text().replace("backstop: false", "backstop: true") + "notify: {receiver: ntfy}\n")
-    config.write_text(config.read_text() + "preconditions: {workloads: true}\n")
+    config.write_text(config.read_text() + "preconditions: {workloads: true, nodeTest: false}\n")
     cluster.apply(load(config))
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "capi-rollout-notify", "namespace": "argo"}}
     cluster.objects.append(secret | {"data": {"url": "eA=="}})
@@ -347,7 +347,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
-    elsewhere |= {"pod-security", "backstop", "expiry", "undrained", "workloads"}
+    elsewhere |= {"pod-security", "backstop", "expiry", "undrained", "workloads", "node-test"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

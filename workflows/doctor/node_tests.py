@@ -1,0 +1,75 @@
+"""Read the node test of each workload cluster with the account that runs use. `checks.node_tests` reports on it."""
+
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from functools import partial
+
+from guards.checks.outcome import UnusableCredential
+from guards.checks.session import WorkloadCluster
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
+from guards.kube.fields import get_list, get_str
+from guards.kube.ports import Clock, Object
+from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
+from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
+from guards.storage.volumes import NODE
+from guards.workloads.node_tests import NodeTestOutcome, read_node_tests
+from guards.workloads.reader import KINDS, WorkloadReader
+from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
+from workflows.site import Cluster, Site
+
+MAX_NODES = 20  # each costs three requests
+
+
+@dataclass(frozen=True, slots=True)
+class NodeTestSurvey:
+    daemon_set: Object | None = None
+    ready_node_count: int = 0
+    outcomes_by_node: Mapping[str, Mapping[NodeTest, NodeTestOutcome]] = field(default_factory=dict)
+    """Of the newest Ready Nodes. Empty if the cluster is not to have the test."""
+    read_error: str = ""
+
+
+def survey_node_tests(client: Client, site: Site) -> dict[str, NodeTestSurvey]:
+    """Return each cluster's survey by NAMESPACE/NAME. Where the test is off, it only looks for a leftover."""
+    secrets = make_secret_reader(client, site.argo.namespace)
+
+    def survey(cluster: Cluster) -> NodeTestSurvey:
+        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        try:
+            with workload.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as reader:
+                return _read_survey(reader, client, is_enabled=bool(site.node_test_image_of(cluster)))
+        except (KubeError, OSError, UnusableCredential, ValueError) as error:
+            return NodeTestSurvey(read_error=str(error))
+
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
+        surveys = threads.map(survey, site.clusters)
+    names = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters]
+    return dict(zip(names, surveys, strict=True))
+
+
+def _read_survey(reader: Client, clock: Clock, *, is_enabled: bool) -> NodeTestSurvey:
+    daemon_sets = reader.list(KINDS["DaemonSet"], NAMESPACE, ANY_LABELS, dict)
+    daemon_set = next((found for found in daemon_sets if get_str(found, "metadata", "name") == DAEMON_SET), None)
+    if daemon_set is None or not is_enabled:
+        return NodeTestSurvey(daemon_set)
+
+    nodes = reader.list(NODE, CLUSTER_WIDE, "kubernetes.io/os=linux", _creation_and_name_if_ready)
+    newest_first = sorted(filter(None, nodes), reverse=True)
+    names = sorted(name for _, name in newest_first[:MAX_NODES])
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
+        outcomes = list(threads.map(partial(_read_node, reader, clock), names))
+    return NodeTestSurvey(daemon_set, len(newest_first), dict(zip(names, outcomes, strict=True)))
+
+
+def _creation_and_name_if_ready(node: Object) -> tuple[str, str] | None:
+    for condition in get_list(node, "status", "conditions"):
+        if get_str(condition, "type") == "Ready" and get_str(condition, "status") == "True":
+            return get_str(node, "metadata", "creationTimestamp"), get_str(node, "metadata", "name")
+    return None
+
+
+def _read_node(reader: Client, clock: Clock, name: str) -> dict[NodeTest, NodeTestOutcome]:
+    return read_node_tests(WorkloadReader(reader, clock.now() + clock.server_ahead()), name)
