@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.reverts import may_change_revert_order
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import is_reverted, ready_condition_age
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, is_named_retry, removal_candidates
@@ -49,7 +50,8 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         successor = find_successor(poll, record)
         if successor is None or not _is_comparison_due(record, successor):
             continue
-        if all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in candidates):
+        may_fix = all(_may_fix_workloads(poll, pool, machine, record, unverified) for machine in candidates)
+        if may_fix and not may_change_revert_order(poll, pool, record):
             continue
 
         if is_available(successor):
@@ -62,7 +64,8 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     yield from sorted(waits, key=is_failing_check, reverse=True)
 
     for record in watched_records(poll):
-        if not all(_are_both_reverted(poll, machine, record) for machine in candidates):
+        are_reverted = all(_are_both_reverted(poll, machine, record) for machine in candidates)
+        if not are_reverted or may_change_revert_order(poll, pool, record):
             yield from second_look_waits(poll, record)
 
 
@@ -113,7 +116,8 @@ def _may_fix_workloads(
 def _are_both_reverted(poll: Poll, machine: Machine, record: Replacement) -> bool:
     """Return whether a revert replaces this recent successor, and the record's successor is outdated too.
 
-    They go in the controller's order, even if the fault has not shown yet on the first one.
+    They go in the controller's order, even if the fault has not shown yet on the first one. `reverts` decides which
+    pool begins.
     """
     successor = find_successor(poll, record)
     return bool(successor and successor.outdated_reasons and find_original_baseline(poll, machine.name))

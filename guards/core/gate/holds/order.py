@@ -1,5 +1,7 @@
 """The holds that keep the order: unavailable machines first, then the control plane, then the workers.
 
+Among the workers, a revert begins with the pool in which a workload is broken.
+
 A `PermitRequest` asks whether one removal may get its permit now. A hold objects by yielding a finding.
 
 A finding of the rule `order` means that something else must finish first. One of the rule `new-run` means that waiting
@@ -11,11 +13,13 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
+from guards.core.gate.conditions.reverts import broken_reverted_workers, revert_rank
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import is_named_retry
 from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_in_update, is_ready
@@ -26,9 +30,10 @@ from guards.shared.messages.remedies import new_run_remedy
 
 
 def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:
-    """Withhold the permit while an unavailable machine, or the control plane, has its turn."""
+    """Withhold the permit while an unavailable machine, the control plane or a broken successor has its turn."""
     yield from _unavailable_machine_goes_first(request)
     yield from _control_plane_goes_first(request)
+    yield from _broken_successor_goes_first(request)
 
 
 def _unavailable_machine_goes_first(request: PermitRequest) -> Iterator[Finding]:
@@ -65,6 +70,21 @@ def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("order", "the control plane goes first")
     yield from _unsettled_control_plane_holds(poll)
     yield from unfinished_control_plane_holds(poll)
+
+
+def _broken_successor_goes_first(request: PermitRequest) -> Iterator[Finding]:
+    """Keep a healthy worker, whatever the budget, while a revert can remove a broken one sooner in another pool."""
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
+    if pool.scope is not Scope.WORKERS or removal.takes_only_unavailable or is_named_retry(poll, pool, removal):
+        return
+
+    rank = revert_rank(poll, pool)
+    for other in poll.snapshot.pools:
+        if revert_rank(poll, other) < rank:
+            names = join_machine_names(broken_reverted_workers(poll, other))
+            yield Finding("order", f"the revert of {other} goes first, because a workload is broken on {names}")
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:
