@@ -21,6 +21,7 @@ from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.rollout.visibility import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.remedies import Remedy, Start, inspection_remedy
 from guards.shared.messages.rules import look_up_rule
@@ -155,10 +156,11 @@ def _unreachable_cluster_notices(situation: Situation) -> Iterator[Insight]:
     cluster = situation.poll.snapshot.cluster
     if is_cluster_unreachable(situation.poll.snapshot):
         describe = kubectl(situation.poll, f"describe {CLUSTERS} {cluster.name}")
+        cause = f": {ENDPOINT_CAUSE}" if may_have_lost_endpoint(situation.poll) else ""
         yield Insight(
             level=Level.WARNING,
             rule="G4",
-            what=f"Cluster API cannot reach workload cluster {cluster.name}",
+            what=f"Cluster API cannot reach workload cluster {cluster.name}{cause}",
             impact="Machine conditions may be stale. Check that cluster's API server.",
             remedies=(
                 inspection_remedy("check the network and the load balancer, then the API servers and etcd", describe),

@@ -17,6 +17,7 @@ from guards.core.model import Machine, Ready
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.remediation.quorum import quorum_size
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
+from guards.core.rollout.visibility import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_have_lost_endpoint
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import inspection_remedy, safe_remedy
@@ -69,18 +70,26 @@ def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insi
     """Return the error, with the advice to inspect the `suspects` and to delete nothing."""
     describe_command = describe_machines(poll, *suspects)
     instruction = f"check the power, console and network of {join_machine_names(suspects)}"
+    cause = "etcd has probably lost quorum"
+    action = "bring a control-plane node back"
+    remedies = [
+        inspection_remedy(instruction, describe_command),
+        safe_remedy("power on or restart a node that is down, and keep its disk"),
+    ]
+    if may_have_lost_endpoint(poll):
+        cause = "The API's endpoint or VIP is gone, or etcd has lost quorum"
+        action = "check both"
+        reason = f"{ENDPOINT_CAUSE}, and no old one is left"
+        remedies.insert(0, ENDPOINT_REMEDY)
     return Insight(
         level=Level.ERROR,
         rule="quorum",
-        what=f"etcd has probably lost quorum: {reason}",
-        impact="Bring a control-plane node back, and delete nothing.",
+        what=f"{cause}: {reason}",
+        impact=f"{action.capitalize()}, and delete nothing.",
         commands=(describe_command,),
-        headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
+        headline=f"{cause}: {action}, and delete nothing",
         details=(reason,),
-        remedies=(
-            inspection_remedy(instruction, describe_command),
-            safe_remedy("power on or restart a node that is down, and keep its disk"),
-        ),
+        remedies=tuple(remedies),
         avoid=(
             "Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data.",
             "Do not open the gate, scale the control plane or start a run.",
