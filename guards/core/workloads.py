@@ -21,6 +21,8 @@ MAX_READING_AGE = timedelta(seconds=50)
 """How long a reading stays valid: the longest pause between reads, plus the timeout of a read and a margin."""
 MAX_SURVEY_AGE = timedelta(minutes=3)
 """How long a survey stays valid. On a large cluster, the preconditions before a permit can take a minute."""
+RECOVERY_TIME = timedelta(minutes=3)
+"""How long an owed workload must work again. A recreated pod has no restarts yet, and is Ready until it crashes."""
 MAX_REGRESSIONS = 25
 """A comparison ends after this many. Each costs further requests, and its waiver is stored in the Lease."""
 STATIC_POD = "StaticPod"
@@ -175,12 +177,15 @@ class ClusterBaseline:
     """
 
     read_at: datetime
+    has_begun: Annotated[bool, stored_as("begun")] = False  # whether a machine has left since
     accepted_names: Annotated[tuple[str, ...], stored_as("accepted")] = ()
     """Those that did not work when the rollout began, or that an operator has accepted since."""
     excused_names: Annotated[tuple[str, ...], stored_as("excused")] = ()
     """Those that hold nothing until they have worked again, as after an update that has broken them."""
     owed_names: Annotated[tuple[str, ...], stored_as("owed")] = ()
-    """Those that held the rollout at the latest survey."""
+    """Those that have broken since, and have not worked again for `RECOVERY_TIME`."""
+    replaced_pools: tuple[str, ...] = ()
+    """The pools that the rollout has replaced whole. Nothing shows their old specs, so any change may be a revert."""
     usual_run_seconds: Annotated[Mapping[str, int], stored_as("run_seconds")] = field(default_factory=dict, hash=False)
     """How long containers ran between two restarts, for each owner of pods that often restarted.
 
@@ -206,6 +211,7 @@ class Survey:
     is_first: bool  # whether it was made without a `ClusterBaseline`, to become one
     broken: tuple[BrokenWorkload, ...] = ()
     idle_names: tuple[str, ...] = ()  # those that want no pods, or are pinned to a Node that is gone
+    recovering_names: tuple[str, ...] = ()  # the owed ones that work, but not yet for `RECOVERY_TIME`
     usual_run_seconds: Mapping[str, int] = field(default_factory=dict, hash=False)  # only in a first survey
 
 

@@ -7,7 +7,15 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.checks.heartbeats import describe_read_error
-from guards.core.workloads import MAX_SURVEY_AGE, RestartHistory, Survey, SurveyReading, WorkloadQueries
+from guards.core.workloads import (
+    MAX_SURVEY_AGE,
+    RECOVERY_TIME,
+    ClusterBaseline,
+    RestartHistory,
+    Survey,
+    SurveyReading,
+    WorkloadQueries,
+)
 from guards.kube.ports import Clock
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.survey import list_controllers, survey_cluster
@@ -29,6 +37,7 @@ class Surveyor:
     _asked_since: datetime | None = None
     _reading: SurveyReading | None = None
     _read_duration: timedelta = timedelta(0)  # of the last survey
+    _working_since: dict[str, datetime] = field(default_factory=dict)  # of each owed workload that works again
     _templates: TemplateWatch = field(default_factory=TemplateWatch)
     _templates_due_at: datetime | None = None
 
@@ -78,11 +87,25 @@ class Surveyor:
         result = read_cluster(self.session_factory, self.clock, survey)
         reading = SurveyReading(read_at=self.clock.now(), asked_since=asked_since)
         if isinstance(result, Exception):
-            previous = self.reading.survey if self.reading else None
-            self._reading = replace(reading, survey=previous, error=describe_read_error(result))
+            previous = self._reading
+            earlier = previous.survey if previous and previous.asked_since == asked_since else None
+            self._reading = replace(reading, survey=earlier, error=describe_read_error(result))
         else:
-            self._reading = replace(reading, survey=result)
+            self._reading = replace(reading, survey=self._with_recovering(result, baseline))
             self._templates_due_at = reading.read_at + _TEMPLATE_PAUSE
+
+    def _with_recovering(self, survey: Survey, baseline: ClusterBaseline | None) -> Survey:
+        """Add the owed workloads that work again, but not yet for long enough."""
+        now = self.clock.now()
+        previous = self.reading
+        earlier = self._working_since if previous and not previous.error else {}
+        not_working = {*survey.idle_names, *(workload.name for workload in survey.broken)}
+        self._working_since = {}
+        for name in baseline.owed_names if baseline else ():
+            if self._templates.exists(name) and name not in not_working:
+                self._working_since[name] = earlier.get(name, now)
+        recovering = (name for name, since in self._working_since.items() if now - since < RECOVERY_TIME)
+        return replace(survey, recovering_names=tuple(recovering))
 
     def _observe_templates(self, reader: WorkloadReader) -> None:
         self._templates.observe(list_controllers(reader), reader.now)

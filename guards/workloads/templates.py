@@ -13,7 +13,7 @@ from guards.workloads.controllers import Controller
 _WORKED_FOR = timedelta(minutes=2)
 """How long before a change all pods must have been Ready. A crashing pod is Ready at some moments."""
 _PROVEN_AFTER = timedelta(minutes=10)
-"""How long a new template must have worked to excuse no later failure."""
+"""From this age on, a template that works excuses no later failure."""
 
 
 @dataclass(slots=True)
@@ -41,8 +41,8 @@ class TemplateWatch:
 
             if not 0 < controller.wanted_pods <= controller.ready_pods:
                 template.troubled_at = now
-            is_recent = any(_is_within(at, _PROVEN_AFTER, now) for at in (template.updated_at, template.troubled_at))
-            if controller.is_rolled_out and not is_recent:
+            works = controller.is_rolled_out and not _is_within(template.troubled_at, _WORKED_FOR, now)
+            if works and not _is_within(template.updated_at, _PROVEN_AFTER, now):
                 template.updated_at = None
             templates[str(controller)] = template
         self._templates = templates
@@ -51,6 +51,9 @@ class TemplateWatch:
     def note_broken(self, name: str, now: datetime) -> None:
         """Record what only the pods of an observed workload show."""
         self._templates[name].troubled_at = now
+
+    def exists(self, name: str) -> bool:
+        return name in self._templates
 
     def was_updated(self, name: str) -> bool:
         return self._templates[name].updated_at is not None

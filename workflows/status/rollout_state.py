@@ -7,6 +7,7 @@ is *in transition* if it is neither done nor merely outdated, for example while 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
@@ -56,7 +57,7 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
         if situation.active_run:
             return "The rollout is in progress"
         return "The rollout is unfinished, and no run is active"
-    if known_open_replacements(situation):
+    if known_open_replacements(situation) or needs_last_survey(situation.poll):
         return "No machine is outdated, but the rollout is not complete"
     if describe_on_delete_pools(situation.poll.snapshot):
         return "No run has anything to do: some machines must be deleted by hand"

@@ -121,7 +121,8 @@ def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
             yield Finding(broken.rule, text, broken.pool, remedies=broken.remedies, key=broken.key)
 
     baseline = rollout_baseline(poll)
-    if baseline and baseline.owed_names and not any(map(is_whole_cluster_wait, waits)):
+    is_named = any(is_whole_cluster_wait(wait) or (wait.rule == "baseline" and is_routine_wait(wait)) for wait in waits)
+    if baseline and baseline.owed_names and not is_named:
         yield Finding("workload", describe_owed(baseline), remedies=(skip_cluster_remedy(poll),))
 
 

@@ -14,7 +14,7 @@ from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import build_comparison, find_stored_baseline, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
-from guards.core.gate.replacements.cluster_baseline import rollout_baseline
+from guards.core.gate.replacements.cluster_baseline import lacks_baseline, rollout_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
@@ -45,7 +45,7 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
 
 def _is_survey_due(poll: Poll) -> bool:
     """Return whether the run waits for nothing but a survey, or something is broken. A survey lists all pods."""
-    if needs_last_survey(poll):
+    if needs_last_survey(poll) or lacks_baseline(poll):
         return True
     if rollout_baseline(poll) and any(wait.rule == "workload" and wait.urgent for wait in poll.run_state.waits):
         return True  # the operator who is paged should see all that is broken

@@ -13,6 +13,7 @@ from dataclasses import replace
 from guards.core.checkpoint import with_history
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate import commands
+from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import LeaseState
@@ -156,11 +157,14 @@ def _work_in_progress_finding(poll: Poll) -> Finding:
     open_replacements = replacements_to_await(poll, scopes[-1])
     causes = list(describe_unfinished(poll.snapshot, scopes))
     causes += [f"{replacement} is open" for replacement in open_replacements]
+    if needs_last_survey(poll):
+        causes.append("no run has confirmed yet that the workloads work after the rollout")
     default_text = f"a machine has changed within the last {format_duration(SETTLE_PERIOD)}, or is being updated"
     text = "; ".join(causes) or default_text
 
     remedies = suggest_remedies(poll)
-    needs_a_run = open_replacements or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
+    has_outdated_pool = any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
+    needs_a_run = open_replacements or has_outdated_pool or needs_last_survey(poll)
     if poll.parameters.enforce and needs_a_run and not remedies:
         remedies = (new_run_remedy(commands.submit(poll), text="if no run is active, start one"),)
     return Finding(rule="", text=text, remedies=remedies)

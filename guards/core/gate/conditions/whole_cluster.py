@@ -8,6 +8,7 @@ end. It repeats the survey only while something is owed. `gate.replacements.clus
 from collections.abc import Iterator
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.workloads import upgrade_cycle_waits
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.machines.health import is_reverted, ready_condition_age, spec_applied_at
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
@@ -18,14 +19,16 @@ from guards.core.gate.replacements.cluster_baseline import (
     has_current_survey,
     is_rollout_at_its_end,
     owed_workloads,
+    recovering_names,
     rollout_baseline,
 )
-from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Machine, Pool
+from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
+from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
-from guards.core.workloads import ClusterBaseline
+from guards.core.workloads import RECOVERY_TIME, ClusterBaseline
+from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, Risk
 
 _SUBJECT = "the cluster's workloads"
@@ -34,8 +37,12 @@ _KEY_PREFIX = "whole cluster "  # the key of any other wait for workloads is a M
 
 def owed_workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait while the latest survey shows a workload that the rollout has broken."""
-    if not _may_be_the_cure(poll, pool, removal):
-        yield from _owed_waits(poll)
+    if _may_be_the_cure(poll, pool, removal) or _may_revert_a_replaced_pool(poll, pool, removal):
+        return
+    for wait in _owed_waits(poll):
+        if wait.urgent:
+            yield from upgrade_cycle_waits(poll, pool, removal)
+        yield wait
 
 
 def survey_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -58,17 +65,17 @@ def needs_last_survey(poll: Poll) -> bool:
 
 
 def needs_survey(poll: Poll, pool: Pool, removal: Removal) -> bool:
-    """Return whether the removal needs a current survey. One serves until the machine has left, if it goes promptly."""
+    """Return whether the removal needs a current survey. None is made once it has had its hooks or its permit."""
     if not poll.parameters.compares_workloads or _may_be_the_cure(poll, pool, removal):
         return False
     baseline = rollout_baseline(poll)
     if baseline and baseline.owed_names:
-        return True
+        return not _may_revert_a_replaced_pool(poll, pool, removal)
     if removal.loss is not Loss.HEALTHY or removal.permit in outstanding_permits(poll.snapshot):
         return False
 
-    preparations = [poll.run_state.preparations.get(machine.name) for machine in removal.machines]
-    return baseline is None or not all(preparation and not preparation.is_stale for preparation in preparations)
+    # After its hooks, a survey would show what their drain has done.
+    return baseline is None or not all(machine.name in poll.run_state.preparations for machine in removal.machines)
 
 
 def is_whole_cluster_wait(wait: Wait) -> bool:
@@ -97,21 +104,16 @@ def _may_be_the_cure(poll: Poll, pool: Pool, removal: Removal) -> bool:
         return True
     successor_names = {record.successor_name for record in open_replacements(poll)}
     candidates = removal_candidates(poll, pool, removal)
-    return all(machine.name in successor_names or _is_taken_back(poll, pool, machine) for machine in candidates)
+    return all(machine.name in successor_names or is_reverted(poll, pool, machine) for machine in candidates)
 
 
-def _is_taken_back(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether this rollout has created the machine, and a revert now replaces it."""
+def _may_revert_a_replaced_pool(poll: Poll, pool: Pool, removal: Removal) -> bool:
+    """Return whether the rollout had replaced the whole pool before its latest change, which is no upgrade."""
     baseline = rollout_baseline(poll)
-    if baseline is None or spec_applied_at(machine) < baseline.read_at:
+    if baseline is None or pool.reference not in baseline.replaced_pools:
         return False
-    if is_reverted(poll, pool, machine):
-        return True
-
-    # Once the pool's last old machine has gone, nothing shows its old spec. Any change but an upgrade may be a revert.
-    has_old_machine = any(spec_applied_at(peer) < baseline.read_at for peer in poll.snapshot.machines_in_pool(pool))
-    is_upgrade = parse_version_numbers(pool.version) > parse_version_numbers(machine.version)
-    return not has_old_machine and not is_upgrade
+    target = parse_version_numbers(pool.version)
+    return all(target <= parse_version_numbers(machine.version) for machine in removal.machines)
 
 
 def _owed_waits(poll: Poll) -> Iterator[Wait]:
@@ -130,7 +132,8 @@ def _owed_waits(poll: Poll) -> Iterator[Wait]:
 def _is_stuck(poll: Poll) -> bool:
     """Return whether the hold has lasted for `stuckAfter` with all machines in place. A pod may wait for its Node."""
     reading = poll.snapshot.workload_readings.survey
-    if reading is None or any(record.available_at is None for record in open_replacements(poll)):
+    unfilled = [record for record in open_replacements(poll) if record.available_at is None]
+    if reading is None or not all(awaits_control_plane(poll, record) for record in unfilled):
         return False
     ages = [ready_condition_age(machine, poll) for machine in poll.snapshot.machines]
     return min([poll.now - reading.asked_since, *ages]) >= poll.parameters.stuck_after
@@ -138,6 +141,9 @@ def _is_stuck(poll: Poll) -> bool:
 
 def _unsurveyed_waits(poll: Poll) -> Iterator[Wait]:
     if has_current_survey(poll):
+        if names := recovering_names(poll):
+            reason = f"these work again, and must do so for {format_duration(RECOVERY_TIME)}: {join_truncated(names)}"
+            yield Wait("baseline", reason, key=ROUTINE_WAIT_KEY, awaited_description=_SUBJECT)
         return
     reading = poll.snapshot.workload_readings.survey
     if reading and reading.error:

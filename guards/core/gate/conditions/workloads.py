@@ -60,7 +60,7 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
             waits.append(_unavailable_successor_wait(poll, record, successor))
 
     if any(wait.urgent for wait in waits):
-        yield from _upgrade_cycle_waits(poll, pool, removal)
+        yield from upgrade_cycle_waits(poll, pool, removal)
     yield from sorted(waits, key=is_failing_check, reverse=True)
 
     for record in watched_records(poll):
@@ -77,7 +77,7 @@ def _is_comparison_due(record: Replacement, successor: Machine) -> bool:
     return is_available(successor) or record.has_passed_checks
 
 
-def _upgrade_cycle_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+def upgrade_cycle_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait if the workload may need a lost worker that is replaced only after the control plane's upgrade."""
     cycle_description = describe_upgrade_cycle(poll, pool, cause="a workload does not work")
     if cycle_description:

@@ -8,7 +8,9 @@ a last survey finds nothing owed. `guards.core.gate.conditions.whole_cluster` de
 from collections.abc import Collection
 from dataclasses import replace
 
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import spec_applied_at
+from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
@@ -22,10 +24,10 @@ def rollout_baseline(poll: Poll) -> ClusterBaseline | None:
     baseline = records.cluster_baseline
     if baseline is None or not poll.parameters.compares_workloads:
         return None
-    if records.replacements or poll.run_state.preparations:  # a hook may have drained a Node already
+    if baseline.has_begun or poll.run_state.preparations:  # a hook may have drained a Node already
         return baseline
-    has_new_machine = any(spec_applied_at(machine) >= baseline.read_at for machine in poll.snapshot.machines)
-    return baseline if has_new_machine else None
+    stored_names = {record.name for record in gate_of(poll.snapshot).records.replacements}
+    return baseline if any(record.name in stored_names for record in records.replacements) else None
 
 
 def latest_survey(poll: Poll) -> Survey | None:
@@ -73,27 +75,64 @@ def _excused_names(baseline: ClusterBaseline, survey: Survey) -> tuple[str, ...]
     return tuple(names)
 
 
+def recovering_names(poll: Poll) -> list[str]:
+    """Return the owed workloads that work again, but not yet for long enough."""
+    baseline, survey = rollout_baseline(poll), latest_survey(poll)
+    if baseline is None or survey is None:
+        return []
+    owed_names = set(baseline.owed_names)  # `gate skip` may have accepted them since the survey
+    return [name for name in survey.recovering_names if name in owed_names]
+
+
+def lacks_baseline(poll: Poll) -> bool:
+    """Return whether a rollout has begun with a removal that waits for no survey, such as a repair."""
+    if not poll.parameters.compares_workloads or rollout_baseline(poll):
+        return False
+    leaving_names = {record.name for record in tracked_records(poll).replacements}
+    has_more = any(machine.outdated_reasons and machine.name not in leaving_names for machine in poll.snapshot.machines)
+    return bool(leaving_names) and has_more
+
+
 def with_cluster_baseline(poll: Poll, records: ReplacementRecords) -> ReplacementRecords:
     """Return the records to store, with the result of the latest survey."""
+    baseline = _renewed_baseline(poll)
     is_settled = is_rollout_at_its_end(poll, records.replacements) and has_current_survey(poll)
-    if not poll.parameters.compares_workloads or (is_settled and not owed_workloads(poll)):
+    if baseline is None or (is_settled and not baseline.owed_names):
         return replace(records, cluster_baseline=None)
-    return replace(records, cluster_baseline=_renewed_baseline(poll))
+    has_begun = baseline.has_begun or any(record.removal_started_at for record in tracked_records(poll).replacements)
+    baseline = replace(baseline, has_begun=has_begun, replaced_pools=_replaced_pools(poll, baseline))
+    return replace(records, cluster_baseline=baseline)
 
 
 def _renewed_baseline(poll: Poll) -> ClusterBaseline | None:
     baseline, survey = rollout_baseline(poll), latest_survey(poll)
     if survey is None:
-        return tracked_records(poll).cluster_baseline
+        return baseline
     if baseline is None:
+        opened_times = [record.opened_at.replace(microsecond=0) for record in tracked_records(poll).replacements]
         return ClusterBaseline(
-            read_at=survey.began_at,
+            read_at=min([survey.began_at, *opened_times]),
             accepted_names=(*(workload.name for workload in survey.broken), *survey.idle_names),
             usual_run_seconds=survey.usual_run_seconds,
         )
 
-    owed_names = tuple(workload.name for workload in owed_workloads(poll))
-    return replace(baseline, owed_names=owed_names, excused_names=_excused_names(baseline, survey))
+    owed_names = (*(workload.name for workload in owed_workloads(poll)), *recovering_names(poll))
+    return replace(baseline, owed_names=tuple(sorted(owed_names)), excused_names=_excused_names(baseline, survey))
+
+
+def _replaced_pools(poll: Poll, baseline: ClusterBaseline) -> tuple[str, ...]:
+    """Return the pools that the rollout has replaced whole. A change that finds nothing broken is no revert."""
+    is_healthy = has_current_survey(poll) and not baseline.owed_names
+    references = []
+    for pool in poll.snapshot.pools:
+        machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+        if any(machine.outdated_reasons for machine in machines):
+            is_replaced = pool.reference in baseline.replaced_pools and not is_healthy
+        else:
+            is_replaced = bool(machines) and all(spec_applied_at(machine) >= baseline.read_at for machine in machines)
+        if is_replaced:
+            references.append(pool.reference)
+    return tuple(references)
 
 
 def is_rollout_at_its_end(poll: Poll, open_records: Collection[Replacement]) -> bool:
