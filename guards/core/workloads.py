@@ -7,7 +7,7 @@ the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings i
 The whole cluster has a `ClusterBaseline`, which is compared with a `Survey` before each permit.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Annotated, Protocol
@@ -113,6 +113,14 @@ class RestartHistory:
 
 
 @dataclass(frozen=True, slots=True)
+class CrashingPod:
+    namespace: str
+    name: str
+    restart_count: int  # of all its containers
+    long_run: timedelta  # its last run, if that was too long for the kubelet to back off; otherwise zero
+
+
+@dataclass(frozen=True, slots=True)
 class Regression:
     """Something that worked before a replacement, and does not work now."""
 
@@ -122,6 +130,13 @@ class Regression:
     node_name: str = ""
     """The Node of the pod that does not work. Empty if there is no such pod, or it is not scheduled."""
     remedies: tuple[Remedy, ...] = ()
+    crashing_pod: CrashingPod | None = None
+
+
+def time_until_stuck(regressions: Iterable[Regression], stuck_after: timedelta) -> timedelta:
+    """Return how long the regressions must last to page. A container recovers only by outlasting its last run."""
+    last_runs = [each.crashing_pod.long_run if each.crashing_pod else timedelta(0) for each in regressions]
+    return stuck_after + min(last_runs, default=timedelta(0))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -135,6 +150,14 @@ class ComparisonReading:
     error: str = ""
     restart_counts: Mapping[str, int] = field(default_factory=dict, hash=False)
     """The restarts of the successor's DaemonSets and static pods, by `NAMESPACE/POD/CONTAINER`."""
+    recreated_at: datetime | None = None
+    """When a crashing pod was last found deleted or recreated, which hides its crashes for a while."""
+
+    @property
+    def stable_for(self) -> timedelta:
+        """How long the comparison must pass."""
+        is_suspect = self.recreated_at is not None and self.same_result_since - self.recreated_at < RECOVERY_TIME
+        return RECOVERY_TIME if is_suspect else COMPARISON_STABLE_FOR
 
     @property
     def is_passing(self) -> bool:
@@ -142,7 +165,7 @@ class ComparisonReading:
 
     @property
     def is_stable(self) -> bool:
-        return self.is_passing and self.read_at - self.same_result_since >= COMPARISON_STABLE_FOR
+        return self.is_passing and self.read_at - self.same_result_since >= self.stable_for
 
     @property
     def keeps_failing(self) -> bool:
@@ -184,8 +207,10 @@ class ClusterBaseline:
     """Those that hold nothing until they have worked again, as after an update that has broken them."""
     owed_names: Annotated[tuple[str, ...], stored_as("owed")] = ()
     """Those that have broken since, and have not worked again for `RECOVERY_TIME`."""
-    replaced_pools: tuple[str, ...] = ()
-    """The pools that the rollout has replaced whole. Nothing shows their old specs, so any change may be a revert."""
+    old_templates: tuple[str, ...] = ()
+    """Each outdated MachineSet as `POOL/FINGERPRINT`. Cluster API deletes an empty one, and a revert returns to it."""
+    is_control_plane_replaced: Annotated[bool, stored_as("control_plane_replaced")] = False
+    """Whether the rollout has replaced all of it. Nothing shows its old spec then, so any change may be a revert."""
     usual_run_seconds: Annotated[Mapping[str, int], stored_as("run_seconds")] = field(default_factory=dict, hash=False)
     """How long containers ran between two restarts, for each owner of pods that often restarted.
 

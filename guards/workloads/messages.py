@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Sequence
 
-from guards.core.workloads import Regression, Workload
+from guards.core.workloads import CrashingPod, Regression, Workload
 from guards.shared.messages.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
@@ -35,7 +35,10 @@ def broken_pod_regression(
             f"is bound to a volume of the replaced Node {claim.old_node_name}"
         )
         remedies.append(_claim_remedy(pod, claim))
-    return Regression(f"{owner.namespace}/{owner.name}", text, node_name=pod.node_name, remedies=tuple(remedies))
+    crashing_pod = None
+    if pod.is_crashing:
+        crashing_pod = CrashingPod(pod.namespace, pod.name, sum(pod.restart_counts.values()), pod.long_run)
+    return Regression(f"{owner.namespace}/{owner.name}", text, pod.node_name, tuple(remedies), crashing_pod)
 
 
 def missing_daemon_regression(daemon_set: Controller, node: NodeCapabilities) -> Regression:
@@ -85,6 +88,9 @@ def node_test_regression(node: NodeCapabilities, test: NodeTest, outcome: NodeTe
     if outcome.detail:
         text += f" ({outcome.detail})"
     remedy = _suggest_kubectl_describe("node", node.name)
+    if test is NodeTest.KUBELET:
+        advice = "check whether the kubelet's serving certificate awaits approval"
+        remedy = in_workload_cluster(inspection_remedy(advice, _kubectl("", "get", "csr")))
     return Regression(f"{NAMESPACE}/{test}", text, node_name=node.name, remedies=(remedy,))
 
 

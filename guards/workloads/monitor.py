@@ -16,12 +16,12 @@ from guards.checks.heartbeats import describe_read_error
 from guards.checks.outcome import MissingKubeconfig
 from guards.checks.session import WorkloadCluster
 from guards.core.workloads import (
-    COMPARISON_STABLE_FOR,
     MAX_READING_AGE,
     STATIC_POD,
     BaselineComparison,
     BaselineReading,
     ComparisonReading,
+    CrashingPod,
     Regression,
     RestartHistory,
     WorkloadQueries,
@@ -125,14 +125,18 @@ class WorkloadMonitor:
             return
 
         result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters))
+        recreated_at = previous.recreated_at if previous else None
+        # An error counts as a recreation too, because the next reading no longer knows the pods.
+        if previous and _crashing_pods(previous) and self._read(partial(_is_any_recreated, reading=previous)):
+            recreated_at = self.clock.now()
+
         now = self.clock.now()
+        reading = ComparisonReading(read_at=now, same_result_since=now, recreated_at=recreated_at)
         if isinstance(result, Exception):
-            reading = ComparisonReading(read_at=now, same_result_since=now, error=describe_read_error(result))
+            reading = replace(reading, error=describe_read_error(result))
         else:
             regressions, restart_counts = result
-            reading = ComparisonReading(
-                read_at=now, same_result_since=now, regressions=regressions, restart_counts=restart_counts
-            )
+            reading = replace(reading, regressions=regressions, restart_counts=restart_counts)
 
         reading = reading.merge_with_previous(previous)
         self._comparisons[comparison] = reading
@@ -191,12 +195,25 @@ def _compare(
     return regressions, restart_counts
 
 
+def _crashing_pods(reading: ComparisonReading) -> list[CrashingPod]:
+    return [regression.crashing_pod for regression in reading.regressions if regression.crashing_pod]
+
+
+def _is_any_recreated(reader: WorkloadReader, reading: ComparisonReading) -> bool:
+    """Return whether a pod that was crashing is gone, or counts its restarts from zero again."""
+    for crashing_pod in _crashing_pods(reading):
+        pod = reader.pod(crashing_pod.namespace, crashing_pod.name)
+        if pod is None or pod.has_ended or sum(pod.restart_counts.values()) < crashing_pod.restart_count:
+            return True
+    return False
+
+
 def _next_read_time(reading: ComparisonReading) -> datetime:
     """Return when to repeat a comparison: soon after a change, and as soon as it can count as stable."""
     if reading.read_at - reading.same_result_since >= _SLOW_DOWN_AFTER:
         return reading.read_at + _LONG_PAUSE
     if reading.is_passing and not reading.is_stable:
-        return min(reading.read_at + _SHORT_PAUSE, reading.same_result_since + COMPARISON_STABLE_FOR)
+        return min(reading.read_at + _SHORT_PAUSE, reading.same_result_since + reading.stable_for)
     return reading.read_at + _SHORT_PAUSE
 
 

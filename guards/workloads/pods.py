@@ -48,6 +48,7 @@ class Pod:
     has_ended: bool  # whether it has finished, or is being deleted
     is_healthy: bool  # whether it is Ready, has not ended, and has no container that is crashing
     is_crashing: bool
+    long_run: timedelta  # the least `ContainerRuns.long_run` of its crashing containers
     usual_run: timedelta | None  # how long its containers run between two restarts; None if they rarely restart
     ready_duration: timedelta | None  # how long it has been Ready; None if it is not Ready, or the time is unknown
     awaits_volumes: bool
@@ -82,7 +83,7 @@ def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) 
     started_at = get_time(pod, "status", "startTime")
     restart_counts = {}
     usual_runs = []
-    is_crashing = False
+    crashing = []
     restarting = []
     for container in containers:
         runs = read_container_runs(container, started_at, now)
@@ -92,12 +93,13 @@ def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) 
         restart_counts[key] = runs.restart_count
         usual_runs.append(runs.usual_run)
         crashes = runs.is_crashing(short_run, earlier_counts.get(key, 0))
-        is_crashing |= crashes
+        if crashes:
+            crashing.append(runs)
         is_stopped = get_dict(container, "state", "waiting") or get_dict(container, "state", "terminated")
         if (crashes and not is_stopped) or runs.has_just_restarted:  # the kubelet explains a stopped one better
             restarting.append(container)
 
-    is_healthy = is_ready and not has_ended and not is_crashing and not restarting
+    is_healthy = is_ready and not has_ended and not crashing and not restarting
     waiting_reasons = {get_str(container, "state", "waiting", "reason") for container in containers}
     is_being_set_up = waiting_reasons.issubset({"ContainerCreating", "PodInitializing"})
     volumes = get_list(pod, "spec", "volumes")
@@ -114,7 +116,8 @@ def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) 
         is_recreated_on_eviction=is_recreated,
         has_ended=has_ended,
         is_healthy=is_healthy,
-        is_crashing=is_crashing,
+        is_crashing=bool(crashing),
+        long_run=min((runs.long_run for runs in crashing), default=timedelta(0)),
         usual_run=min(filter(None, usual_runs), default=None),
         ready_duration=now - ready_since if ready_since else None,
         awaits_volumes=phase == "Pending" and is_being_set_up,

@@ -120,6 +120,9 @@ class WorkloadReader:
     def pods_in(self, namespace: str, selector: str) -> list[Pod]:
         return self._list_pods(POD, namespace, selector)
 
+    def pod(self, namespace: str, name: str) -> Pod | None:
+        return self._get_by_name(POD, namespace, name, partial(read_pod, now=self.now))
+
     def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
         controller = self._get_by_name(KINDS[kind], namespace, name, partial(read_controller, kind=kind))
         if controller is None or controller.is_deleting:

@@ -39,6 +39,13 @@ class ContainerRuns:
             return False
         return abs(self.uptime) < _SETTLE_TIME  # the Node's clock may be ahead
 
+    @property
+    def long_run(self) -> timedelta:
+        """Its last run if that was long, and it is running again. Such restarts may just follow the replacements."""
+        if self.uptime is not None and self.last_run and self.last_run >= _BACK_OFF_RESET:
+            return self.last_run
+        return timedelta(0)
+
     def is_crashing(self, short_run: timedelta, earlier_count: int = 0) -> bool:
         """`earlier_count` restarts do not count, unless the pod has been recreated and counts from zero again."""
         count = self.restart_count - earlier_count if self.restart_count >= earlier_count else self.restart_count

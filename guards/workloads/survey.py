@@ -55,7 +55,7 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
     for controller in controllers:
         name = str(controller)
         tally = tallies.get(name)
-        if not controller.wanted_pods and (tally is None or controller.kind != "DaemonSet"):
+        if not controller.wanted_pods:
             idle_names.append(name)
             continue
         regression = _find_regression(controller, tally or _PodTally(name), counts_crashes=reader.history is not None)

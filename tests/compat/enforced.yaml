@@ -19,6 +19,7 @@ preconditions:
   localVolumes: true
   allVolumes: true
   workloads: true
+  nodeTest: true
   talosctl: {tag: v1.13.9}
   disruptionBudgets: {secret: capi-rollout-kubeconfigs}
   waive: [host-power/server-3]

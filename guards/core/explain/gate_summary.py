@@ -158,7 +158,7 @@ def _unowed_test_findings(baseline: WorkloadBaseline) -> Iterator[Finding]:
     if baseline.taints is None or not unowed:
         return
     if NodeTest.KUBELET in unowed:
-        text = f"the node test is absent or unreadable on {baseline.node_name}, so its successor is not tested"
+        text = f"the node test is absent from {baseline.node_name}, or its kubelet serves no log"
     else:
         text = f"{baseline.node_name} did not pass these node tests, so its successor need not: {', '.join(unowed)}"
     yield Finding("baseline", text, remedies=(commands.CHECK_INSTALLATION,))

@@ -14,7 +14,7 @@ from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import build_comparison, find_stored_baseline, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
-from guards.core.gate.replacements.cluster_baseline import lacks_baseline, rollout_baseline
+from guards.core.gate.replacements.cluster_baseline import lacks_baseline, renewed_baseline, rollout_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.poll import Poll
 from guards.core.workloads import WorkloadQueries
@@ -39,7 +39,7 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
         baseline_node_names=tuple(_nodes_without_a_baseline(poll)),
         comparisons=tuple(comparisons),
         needs_survey=_is_survey_due(poll),
-        cluster_baseline=rollout_baseline(poll),
+        cluster_baseline=renewed_baseline(poll) if rollout_baseline(poll) else None,
     )
 
 

@@ -282,3 +282,12 @@ def test_late_read_does_not_prolong_the_30_seconds():
 def test_long_pause_begins_after_two_minutes():
     watched = Watched(WORKING)
     assert watched.run(134).read_at == AFTER + timedelta(minutes=2)
+
+
+@pytest.mark.parametrize(("count", "is_stable"), [(4, True), (0, False)], ids=["recovered", "recreated"])
+def test_comparison_must_pass_for_longer_if_the_crashing_pod_was_recreated(count, is_stable):
+    watched = Watched([node(NEW), *app("DaemonSet", restarted(NEW, AFTER, count=4))])
+    assert watched.run(0).regressions
+    watched.objects = [node(NEW), *app("DaemonSet", restarted(NEW, AFTER, count=count, ago=3600))]
+    assert watched.run(170).is_stable is is_stable
+    assert watched.run(40).is_stable

@@ -23,11 +23,13 @@ def pods_crash_while_a_node_starts(lab):
         workload.life = life
 
 
-def operators_lose_their_election(lab):
+def operators_lose_their_election(lab, *, also_at_joins=False):
     operators = [lab.apps.add("Deployment", "operator"), *lab.apps.static_pods[1:]]
     for number in (1, 2, 3):
         for operator in operators:
             lab.on_removal(f"cp-{number}", lab.after, 15, operator.exit_once)
+            if also_at_joins:
+                lab.on_ready(f"cp-{number + 3}", operator.exit_once)
 
 
 def always_restart(name, life, lab):
@@ -103,6 +105,7 @@ BLEMISHES = {
     "firewall": firewall_fails_a_test_on_all_nodes,
 }
 ALONE = BLEMISHES | {"absent": node_test_is_absent}
+ALONE["elections-twice"] = partial(operators_lose_their_election, also_at_joins=True)
 ALONE |= {f"irregular-{seed}": irregularly(seed) for seed in range(1, 6)}
 
 

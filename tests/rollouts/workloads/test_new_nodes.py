@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from guards.shared.node_test import NAMESPACE, POD_TESTS, NodeTest
+from guards.shared.node_test import NAMESPACE, NodeTest
 from guards.simulator import faults
 from tests.rollouts.workloads.stacks import MINUTE, Stack
 from tests.support.simulator import permit_edits
@@ -47,7 +47,7 @@ def test_failed_test_holds_until_its_printed_waiver_is_used(test):
     lab.rerun(waive=waivers.pop()).succeeded()
 
 
-@pytest.mark.parametrize("test", [*POD_TESTS, "clock"])
+@pytest.mark.parametrize("test", TESTS)
 def test_test_that_fails_on_the_old_nodes_holds_nothing_and_is_named(test):
     lab = workers()
     lab.apps.fail_test(test, everywhere)

@@ -52,6 +52,13 @@ def test_dns_forwarder_certificate_or_clock_costs_one_machine_and_the_page_names
     assert cause in lab.urgent[0].text
 
 
+def test_hold_for_a_kubelet_without_a_certificate_names_the_certificate():
+    lab = Stack("w")
+    lab.apps.fail_test("kubelet", is_upgraded)
+    lab.run(3 * MINUTE)
+    lab.assert_held(["w-1"], "certificate")
+
+
 def test_startup_taint_that_stays_costs_one_machine():
     lab = upgraded("w")
     lab.apps.taint("node.cilium.io/agent-not-ready", is_upgraded)

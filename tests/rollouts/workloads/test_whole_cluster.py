@@ -233,6 +233,12 @@ def test_daemon_set_that_matches_no_node_holds_nothing():
     lab.run().succeeded()
 
 
+def test_daemon_set_that_wants_no_pods_holds_nothing_although_one_is_left():
+    lab, _ = broken("DaemonSet")
+    meanwhile(lab, MINUTE, lab.apps.taint, "example.org/reserved", lambda host: host.name == "x-1")
+    lab.run(A_WHILE + MINUTE).succeeded()
+
+
 @pytest.mark.parametrize("sizes", [[3], [0, 1]])
 def test_scaling_excuses_nothing(sizes):
     lab, app = broken()
@@ -306,7 +312,8 @@ def test_excuse_lasts_across_a_stop():
     lab.rerun().succeeded()
 
 
-@pytest.mark.parametrize(("at", "life"), [(3 * MINUTE, DEAD), (3 * MINUTE, FLAPPING), (BOOT + 2 * MINUTE, DEAD)])
+@each_failure
+@pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
 @pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
     lab, app = broken(kind, life)
@@ -319,6 +326,13 @@ def test_second_rollout_restart_while_the_new_pod_is_ready_lifts_no_hold():
     lab, app = broken(life=FLAPPING)
     meanwhile(lab, 3 * MINUTE, app.rollout_restart)
     meanwhile(lab, 3 * MINUTE + 50, app.rollout_restart)
+    lab.run(A_WHILE + 3 * MINUTE)
+    lab.assert_held(["w-1"], "shop/app")
+
+
+def test_deleting_the_crashing_pod_lifts_no_hold():
+    lab, app = broken(life=FLAPPING)
+    meanwhile(lab, BOOT + 2 * MINUTE, app.delete_pods)
     lab.run(A_WHILE + 3 * MINUTE)
     lab.assert_held(["w-1"], "shop/app")
 
@@ -427,6 +441,14 @@ def test_revert_finishes_however_many_machines_were_replaced(pool, count):
     lab.change(lab.revert, pool).succeeded()
     assert len(lab.removed) == 2 * count
     assert lab.urgent == pages
+
+
+def test_correction_is_no_revert_even_after_every_machine_was_replaced():
+    lab, app = bystander()
+    lab.on_removal("w-2", app.crash)
+    lab.run(A_WHILE + MINUTE)
+    lab.change(lab.commit, "w", seconds=3 * MINUTE)
+    lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
 def test_revert_of_one_pool_frees_no_machine_of_another():

@@ -47,6 +47,7 @@ def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters
         "reuse of Node names": parameters.hooks,
         "trials and durations of hooks": parameters.hooks,
         "workloads other than one DaemonSet and the control plane's pods": parameters.compares_workloads,
+        "the node test": parameters.tests_nodes,
         "heartbeats": parameters.enforce,
     }
     # A feature is worth mentioning only if the setting that brings it into play is on.

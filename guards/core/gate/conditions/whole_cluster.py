@@ -6,18 +6,19 @@ end. It repeats the survey only while something is owed. `gate.replacements.clus
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.workloads import upgrade_cycle_waits
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.machines.health import is_reverted, ready_condition_age, spec_applied_at
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
-from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.gate.replacements.baselines import connect_cluster_remedy, describe_regressions, regression_remedies
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.cluster_baseline import (
     has_current_survey,
     is_rollout_at_its_end,
+    may_revert_whole_pool,
     owed_workloads,
     recovering_names,
     rollout_baseline,
@@ -27,7 +28,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
-from guards.core.workloads import RECOVERY_TIME, ClusterBaseline
+from guards.core.workloads import RECOVERY_TIME, ClusterBaseline, time_until_stuck
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, Risk
 
@@ -37,7 +38,7 @@ _KEY_PREFIX = "whole cluster "  # the key of any other wait for workloads is a M
 
 def owed_workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait while the latest survey shows a workload that the rollout has broken."""
-    if _may_be_the_cure(poll, pool, removal) or _may_revert_a_replaced_pool(poll, pool, removal):
+    if _may_be_the_cure(poll, pool, removal) or may_revert_whole_pool(poll, pool):
         return
     for wait in _owed_waits(poll):
         if wait.urgent:
@@ -70,7 +71,7 @@ def needs_survey(poll: Poll, pool: Pool, removal: Removal) -> bool:
         return False
     baseline = rollout_baseline(poll)
     if baseline and baseline.owed_names:
-        return not _may_revert_a_replaced_pool(poll, pool, removal)
+        return not may_revert_whole_pool(poll, pool)
     if removal.loss is not Loss.HEALTHY or removal.permit in outstanding_permits(poll.snapshot):
         return False
 
@@ -107,15 +108,6 @@ def _may_be_the_cure(poll: Poll, pool: Pool, removal: Removal) -> bool:
     return all(machine.name in successor_names or is_reverted(poll, pool, machine) for machine in candidates)
 
 
-def _may_revert_a_replaced_pool(poll: Poll, pool: Pool, removal: Removal) -> bool:
-    """Return whether the rollout had replaced the whole pool before its latest change, which is no upgrade."""
-    baseline = rollout_baseline(poll)
-    if baseline is None or pool.reference not in baseline.replaced_pools:
-        return False
-    target = parse_version_numbers(pool.version)
-    return all(target <= parse_version_numbers(machine.version) for machine in removal.machines)
-
-
 def _owed_waits(poll: Poll) -> Iterator[Wait]:
     regressions = [workload.regression for workload in owed_workloads(poll)]
     if regressions:
@@ -124,19 +116,19 @@ def _owed_waits(poll: Poll) -> Iterator[Wait]:
             describe_regressions(regressions),
             key=_wait_key(poll),
             remedies=regression_remedies(poll, regressions, skip_cluster_remedy(poll)),
-            urgent=_is_stuck(poll),
+            urgent=_has_lasted(poll, time_until_stuck(regressions, poll.parameters.stuck_after)),
             awaited_description=_SUBJECT,
         )
 
 
-def _is_stuck(poll: Poll) -> bool:
-    """Return whether the hold has lasted for `stuckAfter` with all machines in place. A pod may wait for its Node."""
+def _has_lasted(poll: Poll, duration: timedelta) -> bool:
+    """Return whether the hold has lasted that long with all machines in place. A pod may wait for its Node."""
     reading = poll.snapshot.workload_readings.survey
     unfilled = [record for record in open_replacements(poll) if record.available_at is None]
     if reading is None or not all(awaits_control_plane(poll, record) for record in unfilled):
         return False
     ages = [ready_condition_age(machine, poll) for machine in poll.snapshot.machines]
-    return min([poll.now - reading.asked_since, *ages]) >= poll.parameters.stuck_after
+    return min([poll.now - reading.asked_since, *ages]) >= duration
 
 
 def _unsurveyed_waits(poll: Poll) -> Iterator[Wait]:

@@ -31,7 +31,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.verdict import Wait
 from guards.core.workloads import (
-    COMPARISON_STABLE_FOR,
     CONTROL_PLANE_COMPONENTS,
     MAX_READING_AGE,
     MAX_REGRESSIONS,
@@ -41,6 +40,7 @@ from guards.core.workloads import (
     Regression,
     Workload,
     WorkloadBaseline,
+    time_until_stuck,
 )
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -176,7 +176,7 @@ def latest_regressions(poll: Poll, record: Replacement) -> tuple[Regression, ...
 
 
 def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
-    """Yield a reason to wait until the record's baseline has worked for `COMPARISON_STABLE_FOR`."""
+    """Yield a reason to wait until the record's baseline has worked for long enough."""
     if record.workload_baseline is None or not needs_workload_comparison(poll, record):
         return
 
@@ -191,7 +191,7 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
     elif poll.now - reading.read_at > MAX_READING_AGE:
         yield Wait("workload", f"{subject} have no current result", key=record.name, awaited_description=subject)
     elif not reading.is_stable:
-        reason = f"{subject} work again, and must do so for {format_duration(COMPARISON_STABLE_FOR)}"
+        reason = f"{subject} work again, and must do so for {format_duration(reading.stable_for)}"
         yield Wait("workload", reason, key=ROUTINE_WAIT_KEY, awaited_description=subject)
 
 
@@ -219,7 +219,8 @@ def latest_reading(poll: Poll, record: Replacement) -> ComparisonReading | None:
 def _failed_comparison_wait(poll: Poll, record: Replacement, reading: ComparisonReading, subject: str) -> Wait:
     """Return the wait for a comparison that has found regressions, or could not read the cluster."""
     # A comparison fails at first on every new Node, which must pull its images. So page only after `stuckAfter`.
-    is_stuck = poll.now - reading.same_result_since >= poll.parameters.stuck_after
+    stuck_after = time_until_stuck(reading.regressions, poll.parameters.stuck_after)
+    is_stuck = poll.now - reading.same_result_since >= stuck_after
     stop_waiting = skip_workloads_remedy(poll, record)
     if reading.error:
         # The API server that does not answer may be the successor's.

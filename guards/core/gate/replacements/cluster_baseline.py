@@ -12,9 +12,12 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import spec_applied_at
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.machines.versions import parse_version_numbers
+from guards.core.model import MachineSet, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.workloads import MAX_SURVEY_AGE, BrokenWorkload, ClusterBaseline, Survey
+from guards.parameters import Scope
 from guards.shared.preconditions import is_waived
 
 
@@ -95,16 +98,18 @@ def lacks_baseline(poll: Poll) -> bool:
 
 def with_cluster_baseline(poll: Poll, records: ReplacementRecords) -> ReplacementRecords:
     """Return the records to store, with the result of the latest survey."""
-    baseline = _renewed_baseline(poll)
+    baseline = renewed_baseline(poll)
     is_settled = is_rollout_at_its_end(poll, records.replacements) and has_current_survey(poll)
     if baseline is None or (is_settled and not baseline.owed_names):
         return replace(records, cluster_baseline=None)
     has_begun = baseline.has_begun or any(record.removal_started_at for record in tracked_records(poll).replacements)
-    baseline = replace(baseline, has_begun=has_begun, replaced_pools=_replaced_pools(poll, baseline))
+    is_replaced = _is_control_plane_replaced(poll, baseline)
+    baseline = replace(baseline, has_begun=has_begun, is_control_plane_replaced=is_replaced)
     return replace(records, cluster_baseline=baseline)
 
 
-def _renewed_baseline(poll: Poll) -> ClusterBaseline | None:
+def renewed_baseline(poll: Poll) -> ClusterBaseline | None:
+    """Return the baseline with the result of the latest survey, which may not be stored yet."""
     baseline, survey = rollout_baseline(poll), latest_survey(poll)
     if survey is None:
         return baseline
@@ -113,6 +118,7 @@ def _renewed_baseline(poll: Poll) -> ClusterBaseline | None:
         return ClusterBaseline(
             read_at=min([survey.began_at, *opened_times]),
             accepted_names=(*(workload.name for workload in survey.broken), *survey.idle_names),
+            old_templates=_old_templates(poll),
             usual_run_seconds=survey.usual_run_seconds,
         )
 
@@ -120,19 +126,40 @@ def _renewed_baseline(poll: Poll) -> ClusterBaseline | None:
     return replace(baseline, owed_names=tuple(sorted(owed_names)), excused_names=_excused_names(baseline, survey))
 
 
-def _replaced_pools(poll: Poll, baseline: ClusterBaseline) -> tuple[str, ...]:
-    """Return the pools that the rollout has replaced whole. A change that finds nothing broken is no revert."""
-    is_healthy = has_current_survey(poll) and not baseline.owed_names
-    references = []
+def _old_templates(poll: Poll) -> tuple[str, ...]:
+    templates = []
     for pool in poll.snapshot.pools:
-        machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-        if any(machine.outdated_reasons for machine in machines):
-            is_replaced = pool.reference in baseline.replaced_pools and not is_healthy
-        else:
-            is_replaced = bool(machines) and all(spec_applied_at(machine) >= baseline.read_at for machine in machines)
-        if is_replaced:
-            references.append(pool.reference)
-    return tuple(references)
+        templates += [f"{pool.name}/{machine_set.template_fingerprint}" for machine_set in _old_sets(pool)]
+    return tuple(templates)
+
+
+def _is_control_plane_replaced(poll: Poll, baseline: ClusterBaseline) -> bool:
+    """Return whether the rollout has replaced it whole. A further change that finds nothing broken is no revert."""
+    machines = exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    if any(machine.outdated_reasons for machine in machines):
+        is_healthy = has_current_survey(poll) and not baseline.owed_names
+        return baseline.is_control_plane_replaced and not is_healthy
+    return bool(machines) and all(spec_applied_at(machine) >= baseline.read_at for machine in machines)
+
+
+def may_revert_whole_pool(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool goes back to its spec from before the rollout, even if no machine has that any more."""
+    baseline = rollout_baseline(poll)
+    if baseline is None:
+        return False
+    if pool.scope is Scope.WORKERS:
+        template = f"{pool.name}/{pool.spec_parts.get('template')}"
+        # A rollout that `rollout.after` has started leaves the template as it is, and cannot be reverted.
+        is_unchanged = any(f"{pool.name}/{each.template_fingerprint}" == template for each in _old_sets(pool))
+        return template in baseline.old_templates and not is_unchanged
+
+    target = parse_version_numbers(pool.version)
+    is_upgrade = any(parse_version_numbers(each.version) < target for each in poll.snapshot.machines_in_pool(pool))
+    return baseline.is_control_plane_replaced and not is_upgrade
+
+
+def _old_sets(pool: Pool) -> list[MachineSet]:
+    return [machine_set for machine_set in pool.machine_sets if machine_set.is_outdated and machine_set.replicas]
 
 
 def is_rollout_at_its_end(poll: Poll, open_records: Collection[Replacement]) -> bool:
