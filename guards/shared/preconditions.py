@@ -13,6 +13,7 @@ from enum import StrEnum
 from fnmatch import fnmatchcase
 from itertools import chain
 
+from guards.shared import node_test
 from guards.shared.messages.rules import PRECONDITION_RULES, RuleId
 
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
@@ -84,6 +85,11 @@ def validate_waiver(text: str) -> str:
     if match["rule"] == "workload" and name and not _WORKLOAD_NAME.fullmatch(name):
         forms = "workload/NAMESPACE/NAME, workload/label/KEY, workload/taint/KEY or workload/resource/NAME"
         raise ValueError(f"{text!r} can match nothing; write {forms}")
+
+    namespace, _, test = (name or "").partition("/")
+    tests = (*node_test.NodeTest, node_test.DAEMON_SET)
+    if namespace == node_test.NAMESPACE and not any(fnmatchcase(known, test) for known in tests):
+        raise ValueError(f"{text!r} can match nothing; its last part must be one of {', '.join(tests)}")
     return text
 
 

@@ -105,7 +105,7 @@ def _all_regressions(context: _Context) -> Iterator[Regression]:
 def _check_node_tests(context: _Context) -> Iterator[Regression]:
     """Yield a regression for each test that the old Node passed, and that fails or has no result on the successor."""
     owed_tests = [test for test in NodeTest if test in context.baseline.passed_tests]
-    if not owed_tests or context.waives(messages.NODE_TEST_WAIVER):
+    if not owed_tests:
         return
     outcomes = read_node_tests(context.view, context.successor.name)
     is_log_unreadable = outcomes[NodeTest.KUBELET].result is NodeTestResult.FAIL

@@ -15,7 +15,6 @@ from guards.workloads.pods import Pod
 
 _MAX_QUOTE_CHARS = 300
 """The maximum length of a text that a message quotes from the cluster."""
-NODE_TEST_WAIVER = f"{NAMESPACE}/{DAEMON_SET}"
 
 
 def describe_ready_count(ready: int, expected: int) -> str:
@@ -82,7 +81,7 @@ def node_test_regression(node: NodeCapabilities, test: NodeTest, outcome: NodeTe
     if outcome.result is None and test is not NodeTest.CLOCK:
         text = f"the node test has no result on Node {node.name}: {outcome.detail}"
         remedy = _suggest_kubectl_describe("daemonset", DAEMON_SET, NAMESPACE)
-        return Regression(NODE_TEST_WAIVER, text, node_name=node.name, remedies=(remedy,))
+        return Regression(f"{NAMESPACE}/{DAEMON_SET}", text, node_name=node.name, remedies=(remedy,))
 
     text = describe_failure(test, node.name) if outcome.result else f"the clock of {node.name} cannot be tested"
     if outcome.detail:

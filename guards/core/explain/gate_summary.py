@@ -11,7 +11,7 @@ from guards.core.explain.back_off import short_window_findings
 from guards.core.explain.manual_repairs import manual_repair_findings
 from guards.core.explain.unused_permits import unused_permit_findings
 from guards.core.gate import commands
-from guards.core.gate.conditions.whole_cluster import describe_owed, is_whole_cluster_wait, skip_cluster_remedy
+from guards.core.gate.conditions.whole_cluster import describe_owed, is_whole_cluster_wait
 from guards.core.gate.conditions.workloads import find_broken_workloads
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals, find_unpermitted_updates
@@ -123,7 +123,7 @@ def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
     baseline = rollout_baseline(poll)
     is_named = any(is_whole_cluster_wait(wait) or (wait.rule == "baseline" and is_routine_wait(wait)) for wait in waits)
     if baseline and baseline.owed_names and not is_named:
-        yield Finding("workload", describe_owed(baseline), remedies=(skip_cluster_remedy(poll),))
+        yield Finding("workload", describe_owed(baseline))
 
 
 def _replacement_findings(poll: Poll) -> Iterator[Finding]:

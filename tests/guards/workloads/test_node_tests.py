@@ -4,12 +4,16 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.workloads import BaselineComparison, WorkloadBaseline
 from guards.kube.errors import Forbidden, Invalid, Unreachable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE
+from guards.shared.preconditions import validate_waiver
+from guards.storage.unguarded.policy import VolumePolicy
+from guards.workloads.comparison import find_regressions
 from guards.workloads.node_tests import read_node_tests
 from guards.workloads.reader import WorkloadReader
 from tests.support.applications import AFTER, NEW, app, stamp, up
-from tests.support.workloads import Listing
+from tests.support.workloads import Listing, node
 
 TIME = "2026-03-02T10:30:00Z"
 ALL_PASS = "".join(f"{TIME} {test} pass\n" for test in ("peers", "api", "dns", "resolver"))
@@ -95,3 +99,18 @@ def test_missing_permission_is_an_error_and_excuses_no_test():
 
 def test_node_without_a_pod_or_a_lease_has_no_result():
     assert set(results(Logs([], [])).values()) == {None}
+
+
+@pytest.mark.parametrize(("log", "held"), [("", []), (f"{TIME} peers fail\n", [f"{NAMESPACE}/peers"])])
+def test_waiver_of_the_daemon_set_accepts_a_missing_result_but_no_failure(log, held):
+    client = cluster(log)
+    client.objects.append(node(NEW))
+    baseline = WorkloadBaseline(node_name="old", read_at=AFTER, passed_tests=("peers",))
+    policy = VolumePolicy(waivers=(validate_waiver(f"workload/{NAMESPACE}/{DAEMON_SET}"),))
+    regressions = find_regressions(WorkloadReader(client, AFTER), BaselineComparison(baseline, NEW, AFTER), policy)
+    assert [regression.waiver_name for regression in regressions] == held
+
+
+def test_waiver_of_a_misspelled_test_is_rejected():
+    with pytest.raises(ValueError, match="one of peers, api"):
+        validate_waiver(f"workload/{NAMESPACE}/peer")

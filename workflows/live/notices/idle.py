@@ -10,6 +10,7 @@ of these cases that applies decides its notice:
 What the last run knew comes from the run state that it saved in the Lease.
 """
 
+import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -33,7 +34,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.core.workloads import ClusterBaseline
 from guards.parameters import Scope
-from guards.shared.messages.remedies import Purpose, Remedy, suggest_rerun
+from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster, inspection_remedy, suggest_rerun
 from guards.shared.messages.text import split_clauses
 from workflows.live.gate import Admission, admission_state, are_all_pools_gated
 from workflows.live.insight import Insight, Level
@@ -69,6 +70,10 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
 def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
     message = "A workload has broken during the rollout, and no run is active"
     cause = describe_owed(baseline)
+    kind, _, qualified_name = baseline.owed_names[0].partition(" ")
+    namespace, _, name = qualified_name.partition("/")
+    command = shlex.join(("kubectl", "-n", namespace, "describe", kind.lower(), name))
+    inspect = in_workload_cluster(inspection_remedy(f"check {kind.lower()} {name}", command))
     return Insight(
         level=Level.WARNING,
         rule="workload",
@@ -76,7 +81,7 @@ def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedie
         impact="Until they work again, no healthy machine goes, and no run succeeds.",
         headline=message,
         details=(cause,),
-        remedies=(revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
+        remedies=(inspect, revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
 
 

@@ -69,18 +69,20 @@ class Preconditions(ClusterPreconditions):
     """
     workloads: bool = False
     """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, the
-    owners of its other pods, and the labels and resources that they used. Needs `connect`.
+    owners of its other pods, and the labels and resources that they used. Also hold it for a new taint, and for a
+    workload that breaks anywhere in the cluster. Needs `connect`.
     """
     node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = False
-    """Test pod networking, the API server's Service and DNS from each Node, with a DaemonSet that `connect` deploys. A
-    new Node must pass each test that the old one passed. It turns on `workloads`. Instead of `true`, you can name an
+    """Test each Node's pod network, access to the API, DNS, kubelet and clock, with a DaemonSet that `connect` deploys.
+    A new Node must pass each test that the old one passed. It turns on `workloads`. Instead of `true`, you can name an
     image with Python 3.11 or newer, which replaces `docker.io/library/python:3.13-alpine`.
     """
 
     @field_validator("node_test", mode="before")
     @classmethod
     def _require_boolean_or_image(cls, value: object) -> object:
-        if isinstance(value, bool) or (isinstance(value, str) and re.fullmatch(IMAGE_REFERENCE, value)):
+        is_image = isinstance(value, str) and re.fullmatch(IMAGE_REFERENCE, value) and "://" not in value
+        if isinstance(value, bool) or is_image:
             return value
         raise ValueError(f"expected true, false, or {PATTERN_DESCRIPTIONS[IMAGE_REFERENCE]}")
 

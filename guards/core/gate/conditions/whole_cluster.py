@@ -18,6 +18,7 @@ from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.cluster_baseline import (
     has_current_survey,
     is_rollout_at_its_end,
+    latest_survey,
     may_revert_whole_pool,
     owed_workloads,
     recovering_names,
@@ -119,6 +120,8 @@ def _owed_waits(poll: Poll) -> Iterator[Wait]:
             urgent=_has_lasted(poll, time_until_stuck(regressions, poll.parameters.stuck_after)),
             awaited_description=_SUBJECT,
         )
+    elif latest_survey(poll) is None and (baseline := rollout_baseline(poll)) and baseline.owed_names:
+        yield Wait("workload", describe_owed(baseline), key=_wait_key(poll), awaited_description=_SUBJECT)
 
 
 def _has_lasted(poll: Poll, duration: timedelta) -> bool:
