@@ -177,7 +177,9 @@ def _join_if_same_cause(first: Delay, second: Delay, *, is_new_hook: bool) -> De
         # A run reports an unused permit only after a while. The delay began with the permit.
         return Delay(since=first.since, until=second.until, rule=second.rule, what=second.what)
     if first.rule == second.rule and not is_new_hook:
-        return Delay(since=first.since, until=second.until, rule=second.rule, what=first.what)
+        # A hold often begins with a passing cause, such as a pod that is still starting.
+        longer = second if second.duration > first.duration else first
+        return Delay(since=first.since, until=second.until, rule=second.rule, what=longer.what)
     return None
 
 

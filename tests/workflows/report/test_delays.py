@@ -75,3 +75,9 @@ def test_running_hooks_and_the_queue_take_their_time_from_a_hold() -> None:
 
 def test_delay_has_no_advice() -> None:
     assert [each.what for each in found(held(0, "check"))] == ["held by check"]
+
+
+def test_delay_names_the_cause_that_lasted() -> None:
+    causes = {0: "a pod is starting", 1: "pods cannot reach other Nodes", 59: "the workloads work again"}
+    (delay,) = found(*(FindingReported(at(minute), "workload", text) for minute, text in causes.items()))
+    assert (delay.since, delay.until, delay.what) == (at(0), at(60), "pods cannot reach other Nodes")
