@@ -1,4 +1,4 @@
-# Replicas of CloudNativePG find their primary by the name of a Service.
+# Cluster DNS, for the node test, and for replicas of CloudNativePG, which find their primary by the name of a Service.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: dns, namespace: kube-system}
@@ -25,7 +25,7 @@ data:
         lameduck 5s
       }
       ready
-      kubernetes cluster.local
+      kubernetes cluster.local in-addr.arpa ip6.arpa
     }
 ---
 apiVersion: apps/v1
@@ -38,6 +38,7 @@ spec:
     metadata: {labels: {app: dns}}
     spec:
       serviceAccountName: dns
+      tolerations: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]  # as in kubeadm
       containers:
         - name: coredns
           image: ${image}

@@ -24,6 +24,9 @@ daemon() {
     mkdir -p "$state$folder"/{upper,work}
     mount -t overlay overlay -o "lowerdir=$folder,upperdir=$state$folder/upper,workdir=$state$folder/work" "$folder"
   done
+  # A test may answer the containers' DNS queries here. Docker would replace a loopback address with public name servers.
+  ip address add 192.0.2.53/32 dev lo
+  rm -f /etc/resolv.conf; echo 'nameserver 192.0.2.53' > /etc/resolv.conf
   echo '{}' > /run/daemon.json
   # The cgroup is relative: containers stay accounted to the caller.
   unshare --mount dockerd --config-file /run/daemon.json --data-root "$state/docker" --cgroup-parent "$cgroup" \

@@ -1,4 +1,4 @@
-"""Build further node images: two Kubernetes minor versions with a database and CoreDNS, and one with Rook."""
+"""Build further node images: two Kubernetes minor versions with a database, one for the node test, one with Rook."""
 
 import tarfile
 import tempfile
@@ -14,6 +14,8 @@ from ci.image.debian import HOST
 CURRENT = f"localhost/kind-node:{pins()['K8S_VERSION']}"
 PREVIOUS = f"localhost/kind-node:{pins()['K8S_PREVIOUS_VERSION']}"
 WITH_ROOK = "localhost/kind-node:rook"
+WITH_PYTHON = "localhost/kind-node:python"
+PYTHON = "localhost/python:3.11"
 OPERATOR = f"localhost/cloudnative-pg:{pins()['CNPG_VERSION']}"
 COREDNS = f"localhost/coredns:{pins()['COREDNS_VERSION']}"
 POSTGRES_MAJOR = 15
@@ -42,6 +44,17 @@ def provide() -> None:
         derive(PREVIOUS, CURRENT, folders, "downgrade")
 
 
+def provide_python() -> None:
+    """Build the image with Python and CoreDNS from the offline node image, once per Docker daemon."""
+    if docker.shows("docker", "images", "--quiet", WITH_PYTHON):
+        return
+    with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
+        images.archive(Path(name), COREDNS, "coredns", "coredns")
+        python(Path(name))
+        folders = {"bin": BIN, "images": Path(name), "fetched": images.FETCHED, "here": Path(__file__).parent}
+        derive(WITH_PYTHON, images.NODE, folders, "add_python")
+
+
 def provide_rook() -> None:
     """Build the image with Rook and Ceph from the offline node image, once per Docker daemon."""
     if docker.shows("docker", "images", "--quiet", WITH_ROOK):
@@ -68,6 +81,14 @@ def postgres(folder: Path) -> None:
     users = oci.layer_of_files({"etc/passwd": account.encode()}, folder / "users")
     config = {"Env": [f"{oci.PATH}:/usr/lib/postgresql/{POSTGRES_MAJOR}/bin"], "User": str(POSTGRES_USER)}
     oci.write(folder / "postgres.tar", POSTGRES, [oci.Layer.of(folder / "layer"), users], config)
+
+
+def python(folder: Path) -> None:
+    """Write an image of links to Debian's Python in the node's /programs."""
+    with tarfile.open(folder / "layer", "w") as layer:
+        for path in ("bin", "lib", "lib64", "usr"):
+            layer.addfile(images.link(path, f"python/{path}"))
+    oci.write(folder / "python.tar", PYTHON, [oci.Layer.of(folder / "layer")], {"Env": [oci.PATH]})
 
 
 def rook(folder: Path) -> None:

@@ -11,6 +11,12 @@ add_programs() {
   mkdir /var/lib/local-volume # /var is the node's own disk, and goes with it
   import_images
 }
+add_python() {
+  mkdir /programs/python
+  install bin/coredns /programs/
+  tar --extract --file fetched/python.tar --directory /programs/python ./{bin,lib,usr} --wildcards './lib64*'
+  import_images
+}
 add_rook() {
   mkdir /programs/ceph
   cp --archive ceph/{bin,lib,lib64,sbin,usr} /programs/ceph/
