@@ -13,6 +13,7 @@ image:                         # a placeholder; set the one that you have pushed
 enforce: true                  # hold each machine until a run permits its removal; false, without `protect`: only watch
 protect: strict                # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
 tryHooks: true                 # prove that every hook can start before the first machine goes: docs/hooks.md
+stopUntilSubmit: true          # after a stop, no commit continues the rollout: docs/stop-and-override.md
 preconditions:                 # verified before each permit: docs/checks.md#preconditions
   references: true             # the referenced templates exist
   localVolumes: true           # no machine has a node-local volume that `storage` does not cover; needs `connect`

@@ -277,6 +277,9 @@ class Parameters(BaseModel):
     reboot_freed: Switch = template_field(
         "false", description="Enforce mode: reboot each freed Sidero host that has no power management."
     )
+    stop_until_submit: Switch = template_field(
+        "false", description="Enforce mode: a stop lasts until a person starts a run, and no commit ends it."
+    )
     waive: Waivers = template_field("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
     deadline: Duration = template_field(
         "0s", description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo."

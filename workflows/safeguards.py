@@ -36,6 +36,8 @@ def find_disabled_safeguards(
         keys.append("protect: strict" if is_protected else "protect")
     if parameters.hooks and not tries_hooks:
         keys.append("tryHooks")
+    if not parameters.stop_until_submit:
+        keys.append("stopUntilSubmit")
     return (*keys, *_disabled_preconditions(parameters, can_check_hosts=can_check_hosts))
 
 

@@ -7,6 +7,7 @@ image:                           # replace it with your own: docs/install.md
 enforce: true
 protect: strict
 tryHooks: true
+stopUntilSubmit: true
 bundle: true
 syncPeriod: 1m                   # what `capi-rollout install` sets on Cluster API's controllers
 

@@ -113,6 +113,8 @@ def with_missed_ending(
     submission = record.request.submission
     last_seen_at = record.request.started_at
     ended_record = record
+    if parameters.stop_until_submit:
+        snapshot = None  # a stop then applies to any spec
     if last_run and last_run.run_uid == submission.uid:
         last_seen_at = last_run.recorded_at
         if snapshot:
@@ -165,7 +167,8 @@ def record_ending(
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         ending = classify_ending(workflow, result, last_run, now)
-        snapshot = _try_poll(cluster, clock, parameters) if ending is Ending.STOPPED else None
+        needs_specs = ending is Ending.STOPPED and not parameters.stop_until_submit
+        snapshot = _try_poll(cluster, clock, parameters) if needs_specs else None
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
         if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
             return with_stop(record, now, snapshot)

@@ -32,6 +32,7 @@ image:                       # the step image, which the pods of a run use: docs
 enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
 protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
 tryHooks: true               # prove that every hook can start before the first machine goes: docs/hooks.md
+stopUntilSubmit: true        # after a stop, no commit continues the rollout: docs/stop-and-override.md
 {sync_period_line:<28} # the controllers' --sync-period; 1m is recommended: docs/install.md
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist

@@ -83,6 +83,10 @@ class SiteKeys(ConfigSection):
     """
     try_hooks: bool = False
     """Enforce mode: before its first permit, a run proves that its hooks can start, without calling them."""
+    stop_until_submit: bool = False
+    """Enforce mode: a stop lasts until a person starts a run. If false, a commit that gives a pool a new spec also ends
+    its stop. See docs/stop-and-override.md.
+    """
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider = registry.DEFAULT_PROVIDER

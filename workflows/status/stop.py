@@ -56,7 +56,8 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
 
     This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
     """
-    if situation.active_run is None and not has_work_left(situation.poll):
+    poll = situation.poll
+    if situation.active_run is None and not has_work_left(poll) and not poll.parameters.stop_until_submit:
         return []
 
     lines = [*_record_stop(cluster, situation)]
@@ -86,9 +87,10 @@ def _record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[s
     A failure is printed instead of raised, so that the caller still ends the runs.
     """
     snapshot = situation.poll.snapshot
+    stopped_specs = None if situation.poll.parameters.stop_until_submit else snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
-        return with_generation(with_stop(record, snapshot.server_time, snapshot), snapshot)
+        return with_generation(with_stop(record, snapshot.server_time, stopped_specs), snapshot)
 
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)

@@ -1,8 +1,8 @@
 """Decide what a stop holds between runs, which runs it binds, and which run ends it.
 
-A stop applies to the spec that each pool has at that moment, so it also covers pools that are up to date. Those hold
-nothing back: only a stopped pool with work is announced, and only a stopped control plane with machines to remove keeps
-the workers waiting.
+With `stopUntilSubmit`, a stop applies to every pool at any spec. Otherwise it applies to the spec that each pool has at
+that moment. Either way it also covers pools that are up to date. Those hold nothing back: only a stopped control plane
+with machines to remove keeps the workers waiting.
 """
 
 from guards.core.gate.plan import plan
@@ -11,7 +11,7 @@ from guards.core.model import Pool
 from guards.core.observations import Stop
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, is_request_of_run, stop_of, stopped_pools, without_stop
-from guards.core.rollout.tracking.completion import is_outdated, outdated_machines_in
+from guards.core.rollout.tracking.completion import is_outdated, outdated_machines_in, pending_topology_change
 from guards.core.wording import join_truncated
 from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
@@ -75,4 +75,24 @@ def record_passed_preflight(poll: Poll, record: RequestRecord) -> RequestRecord:
         return record
     if request.submission.origin.is_automatic or request.is_repair:
         return record
-    return without_stop(record, poll.snapshot, request.scope)
+    return without_stop(record, poll.snapshot, scope_released_by(poll, request.scope))
+
+
+def scope_released_by(poll: Poll, scope: Scope) -> Scope:
+    """Return the scope whose stop a person's ordinary run of `scope` ends.
+
+    With `stopUntilSubmit`, no commit would end the stop of the other scope, so the run does if nothing waits there.
+    """
+    other_pools = [pool for pool in poll.snapshot.pools if scope not in (Scope.ALL, pool.scope)]
+    if poll.parameters.stop_until_submit and all(_is_at_rest(poll, pool) for pool in other_pools):
+        return Scope.ALL
+    return scope
+
+
+def _is_at_rest(poll: Poll, pool: Pool) -> bool:
+    """Return whether nothing is outdated, pending or paused in the pool. A pause can hide an outdated machine."""
+    snapshot = poll.snapshot
+    if is_outdated(snapshot, pool) or pending_topology_change(snapshot, pool) or _has_work(poll, pool):
+        return False
+    has_paused_machine = any(machine.paused for machine in snapshot.machines_in_pool(pool))
+    return not (snapshot.cluster.paused or pool.paused_object_names or has_paused_machine)

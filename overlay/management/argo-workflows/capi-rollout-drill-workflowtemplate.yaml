@@ -235,6 +235,7 @@ spec:
           default/homelab:
             automaticRuns: trigger
             preconditions: references,talosctl,hosts,images,localVolumes,workloads,nodeTest
+            stopUntilSubmit: "true"
             allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers

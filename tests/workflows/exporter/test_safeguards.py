@@ -35,7 +35,7 @@ def test_example_has_the_safeguards_of_a_new_config_file() -> None:
     kind = infrastructure_kind("MetalMachine", "infrastructure.cluster.x-k8s.io", "v1alpha3")
     cluster = found.Cluster("default", "homelab", (kind,), talos_release=(1, 13, 9))
     new = yaml.safe_load(text.site(found.Runs("argo"), [cluster], site.image, bundle=True))
-    for key in ("bundle", "enforce", "protect", "tryHooks", "preconditions", "hosts"):
+    for key in ("bundle", "enforce", "protect", "tryHooks", "stopUntilSubmit", "preconditions", "hosts"):
         assert EXAMPLE[key] == new[key], key
     assert (site.backstop, list(describe_disabled_safeguards(site))) == (False, [])
 

@@ -146,6 +146,7 @@ VERDICTS = {
     "enforce": [(REMOVED, rejected_and_missed), (False, rejected)],
     "protect": [*switch("protect"), (True, opt_out("protect: strict"))],
     "tryHooks": switch("tryHooks"),
+    "stopUntilSubmit": switch("stopUntilSubmit"),
     "syncPeriod": [(REMOVED, harmless), ("10m", harmless)],
     "preconditions": [(REMOVED, forgotten("preconditions"))],
     "preconditions.references": switch("preconditions.references"),

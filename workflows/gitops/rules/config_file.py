@@ -61,6 +61,7 @@ _SAFEGUARD_KEYS = (
     "enforce",
     "protect",
     "tryHooks",
+    "stopUntilSubmit",
     "storage",
     "checks",
     *(f"preconditions.{key}" for key in _PRECONDITIONS),
