@@ -31,9 +31,11 @@ from tests.system.cluster.gate.support.provision import without_installation
 from tests.system.cluster.support.credentials import talosconfig
 from tests.system.cluster.support.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
 from tests.system.cluster.support.interrupted import (
-    commit_and_cut_power,
+    assert_commit_stays_stopped,
     revert_a_bad_release,
     stop_a_rollout,
+    submit,
+    submit_and_cut_power,
     triggered_run,
 )
 from tests.system.cluster.support.management import Management, Run, played_well, wait_for
@@ -114,7 +116,7 @@ def inventory(management: Management, namespace: str, workload: Path) -> set[str
 
 
 @pytest.mark.parametrize("power", ["steady", pytest.param("power_cut", marks=pytest.mark.deep)])
-def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
+def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc(
     management: Management, user: User, tmp_path_factory: pytest.TempPathFactory, power: str
 ) -> None:
     def play() -> None:
@@ -145,11 +147,9 @@ def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
             hosts |= hosts_of_machines(lab)
 
             with periodic_resync(lab):
-                if power == "power_cut":
-                    commit_and_cut_power(user.shell, lab, 2, *WORKERS, CP)
-                else:
-                    lab.commit(2, *WORKERS, CP)
-                follow(user, lab, triggered_run(lab))
+                assert_commit_stays_stopped(lab, 2, *WORKERS, CP)
+                start = submit_and_cut_power if power == "power_cut" else submit
+                follow(user, lab, start(user.shell, lab))
             assert_replaced_one_by_one(lab, hosts)
 
             user.shell("capi-rollout uninstall --yes", gitops)
@@ -181,8 +181,7 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
         lab.commit(1, CP, WEB)
         lab.assert_held()
         assert "outdated" in user.shell(f"capi-rollout uninstall {route}", gitops, code=3).stderr
-        name = user.shell("capi-rollout submit -o name", gitops).stdout.strip().split("/")[-1]
-        follow(user, lab, Run(management, name, namespace))
+        follow(user, lab, submit(user.shell, lab))
         assert lab.available(CP, 1) == 3
         assert lab.available(WEB, 1) == 3
         assert len(lab.seen.departures) == 6

@@ -1,7 +1,7 @@
 """What interrupts the homelab scenario: a bad release, and a stop or a power cut while a Machine is being deleted."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from guards.shared.naming import triggered_workflow_name
@@ -32,6 +32,16 @@ def triggered_run(lab: Lab) -> Run:
     metadata = lab.management.get(lab.control_planes, CP, lab.namespace)["metadata"]
     name = triggered_workflow_name(CP, metadata["uid"], metadata["generation"])
     wait_for(f"the Workflow {name}", lambda: name in run_names(lab))
+    return Run(lab.management, name, lab.namespace)
+
+
+def commit_and_trigger(lab: Lab, revision: int, *pools: str) -> Run:
+    lab.commit(revision, *pools)
+    return triggered_run(lab)
+
+
+def submit(shell: Shell, lab: Lab) -> Run:
+    name = shell("capi-rollout submit -o name", lab.site.parent).stdout.strip().split("/")[-1]
     return Run(lab.management, name, lab.namespace)
 
 
@@ -68,14 +78,13 @@ def revert_a_bad_release(shell: Shell, lab: Lab) -> dict[str, Host]:
 
 
 @contextmanager
-def first_deletion(lab: Lab, revision: int, *pools: str) -> Iterator[Run]:
-    """Commit, and yield the triggered run once a control-plane Machine is deleting. It stays until the block ends."""
+def first_deletion(lab: Lab, start: Callable[[], Run]) -> Iterator[Run]:
+    """Start a run, and yield it once a control-plane Machine is deleting. That Machine stays until the block ends."""
     machines, departed = lab.machines(CP), len(lab.seen.departures)
     for machine in machines:
         lab.annotate("machines", machine, DELETION_HOOK, "test")
     try:
-        lab.commit(revision, *pools)
-        run = triggered_run(lab)
+        run = start()
         lab.until(run, "a departure", lambda: lab.seen.departures[departed:])
         lab.until(run, "its record", lambda: "departedAt" in json.dumps(lab.seen.status.get("replacements")))
         yield run
@@ -87,7 +96,7 @@ def first_deletion(lab: Lab, revision: int, *pools: str) -> Iterator[Run]:
 def stop_a_rollout(shell: Shell, lab: Lab, bus_namespace: str) -> None:
     """Stop a rollout of the control plane at its first machine, and later finish only that machine."""
     folder, departed, reboots = lab.site.parent, len(lab.seen.departures), rebooted(lab)
-    with first_deletion(lab, 1, CP) as run:
+    with first_deletion(lab, lambda: commit_and_trigger(lab, 1, CP)) as run:
         shell("capi-rollout stop", folder)
         assert run.ended().phase == "Failed"
     (departure,) = lab.seen.departures[departed:]
@@ -122,9 +131,17 @@ def assert_stays_stopped(lab: Lab, bus_namespace: str) -> None:
     assert len(lab.seen.grants) == grants
 
 
-def commit_and_cut_power(shell: Shell, lab: Lab, revision: int, *pools: str) -> None:
-    """Commit, and wait until Argo has replaced the run's lost pod. The new pod has a freed host to reboot."""
-    with first_deletion(lab, revision, *pools) as run:
+def assert_commit_stays_stopped(lab: Lab, revision: int, *pools: str) -> None:
+    """Commit a new version. Its run is refused, and no machine gets a permit or goes."""
+    grants, departures = len(lab.seen.grants), len(lab.seen.departures)
+    lab.finish(commit_and_trigger(lab, revision, *pools), 3, "stopped")
+    lab.assert_held(5)
+    assert (len(lab.seen.grants), len(lab.seen.departures)) == (grants, departures)
+
+
+def submit_and_cut_power(shell: Shell, lab: Lab) -> Run:
+    """Submit, and wait until Argo has replaced the run's lost pod. The new pod has a freed host to reboot."""
+    with first_deletion(lab, lambda: submit(shell, lab)) as run:
         cut_power(lab.management, run.pod("control-plane"), lab.namespace)
 
     def exit_codes() -> list[str]:
@@ -135,3 +152,4 @@ def commit_and_cut_power(shell: Shell, lab: Lab, revision: int, *pools: str) -> 
     explained = shell("capi-rollout explain", lab.site.parent).stdout
     assert "has lost the pod" in explained or len(exit_codes()) == 2
     lab.until(run, "the next attempt", lambda: len(exit_codes()) == 2, every=5)
+    return run
