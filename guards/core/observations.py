@@ -185,12 +185,24 @@ class Stop:
     """The pools whose rollout a person has stopped."""
 
     specs: Mapping[str, MachineSpec] = field(default_factory=dict)  # as they were at the stop, by `Pool.reference`
-    scopes: tuple[Scope, ...] = ()  # stopped at any spec, because their specs at that time are unknown
+    scopes: tuple[Scope, ...] = ()  # stopped at any spec: with `stopUntilSubmit`, or because the specs are unknown
+    interrupted: tuple[str, ...] = ()  # the pools in `specs` that were being rolled out, and not merely up to date
+    earlier_specs: Mapping[str, tuple[MachineSpec, ...]] = field(default_factory=dict)
+    """The interrupted specs that a commit has replaced since, by `Pool.reference`. They are stopped if they return."""
 
     def holds(self, snapshot: Snapshot, pool: Pool) -> bool:
         if pool.scope in self.scopes:
             return True
-        return pool.reference in self.specs and is_same_spec(self.specs[pool.reference], machine_spec(snapshot, pool))
+        if pool.reference in self.specs and is_same_spec(self.specs[pool.reference], machine_spec(snapshot, pool)):
+            return True
+        earlier_specs = self.earlier_specs.get(pool.reference, ())
+        return any(_has_returned(spec, machine_spec(snapshot, pool)) for spec in earlier_specs)
+
+
+def _has_returned(earlier: MachineSpec, current: MachineSpec) -> bool:
+    """Unlike `is_same_spec`, compare even a configuration of another API version, or any later one would match."""
+    new_parts = current.keys() - earlier.keys() - {PENDING_VERSION}
+    return is_same_spec(earlier, current) and all(current[part] in earlier.values() for part in new_parts)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,8 +15,8 @@ The record is immutable, and each `with_*` function returns a changed copy. For 
    the request. It would not if a person had stopped the run, which `with_stop` records.
 3. Once nothing is left to do, the backstop clears the request by passing None to `with_request`.
 
-A stop is kept apart from the request, and outlasts it. It holds a pool until that gets a new spec, or until
-`without_stop` lifts it for a person's run.
+A stop is kept apart from the request, and outlasts it until `without_stop` lifts it for a person's run. With
+`stopUntilSubmit` it holds every spec, and otherwise only those that were stopped.
 """
 
 import hashlib
@@ -37,6 +37,7 @@ RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"
 
 _FINGERPRINT_LENGTH = 12  # hex digits; fingerprints are stored, so another length would look like a changed spec
+_MAX_EARLIER_SPECS = 10  # for each pool; a script may stop and revert for years, and the Lease's size is limited
 
 
 class Origin(StrEnum):
@@ -120,6 +121,8 @@ class RolloutRequest:
     """The number of consecutive backstop runs before this one that replaced no machine."""
     pools: Mapping[str, tuple[int, MachineSpec]] = field(default_factory=dict)
     """The generation and the spec of each pool when it began, by `Pool.reference`. See `with_observed_specs`."""
+    outdated_pools: tuple[str, ...] = ()
+    """The pools in its scope that it had to roll out, by `Pool.reference`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -232,19 +235,44 @@ def stopped_pools(record: RequestRecord, snapshot: Snapshot) -> list[Pool]:
     return [pool for pool in snapshot.pools if stop.holds(snapshot, pool)]
 
 
+def outdated_pools(snapshot: Snapshot, scope: Scope = Scope.ALL) -> tuple[str, ...]:
+    """Return the references of the pools that have an outdated machine, or whose controller has not said so yet."""
+    references = []
+    for pool in snapshot.pools:
+        is_unknown = pool.unknown_state_reasons or pool.pending_upgrade_message
+        is_outdated = any(machine.outdated_reasons for machine in snapshot.machines_in_pool(pool))
+        if scope in (Scope.ALL, pool.scope) and (is_unknown or is_outdated):
+            references.append(pool.reference)
+    return tuple(references)
+
+
 def with_stop(record: RequestRecord, at: datetime, snapshot: Snapshot | None = None) -> RequestRecord:
     """Record that a person has stopped the rollout at this time. Without a snapshot, it applies to any spec."""
     at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
-    stop = stop_of(record)
-    if snapshot is None:
-        stop = Stop(scopes=SCOPES)
-    else:
-        specs = dict(stop.specs)
-        for pool in snapshot.pools:
-            if not _got_new_spec_after(at, record, snapshot, pool):
-                specs[pool.reference] = machine_spec(snapshot, pool)
-        stop = replace(stop, specs=specs)
+    stop = Stop(scopes=SCOPES) if snapshot is None else _stop_of_current_specs(record, at, snapshot)
     return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=stop)
+
+
+def _stop_of_current_specs(record: RequestRecord, at: datetime, snapshot: Snapshot) -> Stop:
+    """Return the record's stop, extended to the spec that each pool had at this time."""
+    stop = stop_of(with_current_specs(record, snapshot))
+    specs = dict(stop.specs)
+    interrupted = {*stop.interrupted, *outdated_pools(snapshot)}
+    request = record.request
+    pools_of_run = request.outdated_pools if request and record.run_ending is None else ()
+    for pool in snapshot.pools:
+        if not _got_new_spec_after(at, record, snapshot, pool):
+            specs[pool.reference] = machine_spec(snapshot, pool)
+        elif request and pool.reference in pools_of_run:
+            _, stopped_spec = request.pools[pool.reference]
+            stop = _with_earlier_spec(stop, pool, stopped_spec)
+    return replace(stop, specs=specs, interrupted=tuple(sorted(interrupted.union(pools_of_run) & specs.keys())))
+
+
+def _with_earlier_spec(stop: Stop, pool: Pool, spec: MachineSpec) -> Stop:
+    others = [other for other in stop.earlier_specs.get(pool.reference, ()) if other != spec]
+    latest = (*others, spec)[-_MAX_EARLIER_SPECS:]
+    return replace(stop, earlier_specs={**stop.earlier_specs, pool.reference: latest})
 
 
 def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot, pool: Pool) -> bool:
@@ -280,10 +308,15 @@ def with_observed_specs(record: RequestRecord, snapshot: Snapshot, generations: 
 
 
 def with_current_specs(record: RequestRecord, snapshot: Snapshot) -> RequestRecord:
-    """End the stop of each pool that has a new spec, for good. For the others, add the parts that are known by now."""
-    if record.stop is None:
+    """End the stop of each pool that has a new spec. For the others, add the parts that are known by now.
+
+    An interrupted spec is kept, because a GitOps tool applies it again after a revert by hand. The spec of a pool that
+    was up to date is not, because a later revert to it must go on by itself.
+    """
+    stop = record.stop
+    if stop is None:
         return record
-    specs = dict(record.stop.specs)
+    specs = dict(stop.specs)
     for pool in snapshot.pools:
         stopped_spec = specs.get(pool.reference)
         current_spec = machine_spec(snapshot, pool)
@@ -291,20 +324,29 @@ def with_current_specs(record: RequestRecord, snapshot: Snapshot) -> RequestReco
             continue  # a pending version may be reverted before the pool gets it
         if not is_same_spec(stopped_spec, current_spec):
             del specs[pool.reference]
+            if pool.reference in stop.interrupted:
+                stop = _with_earlier_spec(stop, pool, stopped_spec)
         elif current_spec["version"] == stopped_spec.get(PENDING_VERSION):
             specs[pool.reference] = current_spec
         else:
             specs[pool.reference] = {**current_spec, **stopped_spec}
-    return replace(record, stop=replace(record.stop, specs=specs))
+    interrupted = tuple(reference for reference in stop.interrupted if reference in specs)
+    return replace(record, stop=replace(stop, specs=specs, interrupted=interrupted))
 
 
 def without_stop(record: RequestRecord, snapshot: Snapshot, scope: Scope) -> RequestRecord:
     """End the stop of the pools in `scope`."""
-    if scope is Scope.ALL or record.stop is None:
+    stop = record.stop
+    if scope is Scope.ALL or stop is None:
         return replace(record, stop=None)
     lifted = {pool.reference for pool in snapshot.pools_in_scope(scope)}
-    specs = {reference: spec for reference, spec in record.stop.specs.items() if reference not in lifted}
-    return replace(record, stop=Stop(specs, tuple(other for other in record.stop.scopes if other is not scope)))
+    rest = Stop(
+        specs={reference: spec for reference, spec in stop.specs.items() if reference not in lifted},
+        scopes=tuple(other for other in stop.scopes if other is not scope),
+        interrupted=tuple(reference for reference in stop.interrupted if reference not in lifted),
+        earlier_specs={reference: specs for reference, specs in stop.earlier_specs.items() if reference not in lifted},
+    )
+    return replace(record, stop=rest)
 
 
 def with_ending(

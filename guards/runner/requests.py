@@ -172,6 +172,8 @@ def record_ending(
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
         if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
             return with_stop(record, now, snapshot)
+        if ending is Ending.STOPPED and parameters.stop_until_submit and record.run_ending is Ending.STOPPED:
+            return with_stop(record, record.stopped_at or now)  # the CLI of an earlier release has stopped only specs
         return with_ending(record, parameters.workflow_uid, ending, now, snapshot)
 
     return _try_update_record(cluster, parameters, add_ending)

@@ -14,10 +14,18 @@ asked for. If a run has recorded one, its image is recent enough.
 from collections.abc import Iterator
 from contextlib import suppress
 
+from guards.core.gate.commands import kubectl
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.request_record import RequestRecord, fingerprint, is_request_of_run, with_generation, with_stop
+from guards.core.request_record import (
+    RequestRecord,
+    fingerprint,
+    is_request_of_run,
+    stop_of,
+    with_generation,
+    with_stop,
+)
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.undone import FINISH_MACHINE_TEXT
@@ -29,9 +37,10 @@ from guards.kube.fields import get_dict, get_label
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
-from guards.parameters import Scope
+from guards.parameters import SCOPES, Scope
+from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import printable
-from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
+from guards.shared.naming import HOLD_ANNOTATION, INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
@@ -58,9 +67,9 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """
     poll = situation.poll
     if situation.active_run is None and not has_work_left(poll) and not poll.parameters.stop_until_submit:
-        return []
+        return list(_describe_needless_stop(situation))
 
-    lines = [*_record_stop(cluster, situation)]
+    is_recorded, lines = _record_stop(cluster, situation)
     automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
     lines += _stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run:
@@ -73,7 +82,31 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     if can_finish_machine(situation) and not situation.manually_queued_runs:
         finish_command = cli_command("stop", situation, "--after-machine")
         lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
-    return [*lines, *_advice_after_stop(situation)]
+    return [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
+
+
+def _describe_needless_stop(situation: Situation) -> Iterator[str]:
+    """Warn the operator, who may have meant to stop a commit that is not applied yet."""
+    if not situation.poll.parameters.enforce:
+        return
+    if _outlasts_commits(situation):
+        yield "An earlier stop still holds every pool."
+    else:
+        yield "Nothing was stopped, because nothing is outdated. A commit that is applied later will roll out."
+        yield from _ways_to_outlast_a_commit(situation)
+
+
+def _outlasts_commits(situation: Situation) -> bool:
+    """Return whether every pool is stopped at any spec once this command is done."""
+    return situation.poll.parameters.stop_until_submit or set(stop_of(situation.request_record).scopes) == set(SCOPES)
+
+
+def _ways_to_outlast_a_commit(situation: Situation) -> Iterator[str]:
+    poll = situation.poll
+    yield "With `stopUntilSubmit: true` in the config file, a stop lasts until a person starts a run."
+    if poll.snapshot.cluster.hold_annotation is None:
+        yield "To block all runs now, put the cluster on hold:"
+        yield f"  {kubectl(poll, f'annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}=stopped')}"
 
 
 def no_active_run_error(situation: Situation) -> CommandError:
@@ -81,8 +114,8 @@ def no_active_run_error(situation: Situation) -> CommandError:
     return CommandError(Exit.REFUSED, f"{cluster_name} has no active run. Next: capi-rollout runs")
 
 
-def _record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
-    """Record the stop in the Lease, and yield the lines to print.
+def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool, list[str]]:
+    """Record the stop in the Lease. Return whether that worked, and the lines to print.
 
     A failure is printed instead of raised, so that the caller still ends the runs.
     """
@@ -95,15 +128,17 @@ def _record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[s
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)
     except (KubeError, UnreadableLease) as error:
-        yield f"The stop could not be recorded in the Lease: {error}"
+        risk = "A repeated event or the backstop may continue the rollout"
         if situation.active_run:
-            yield "Unless the run records it as it ends, a repeated event or the backstop may continue the rollout."
-        else:
-            yield "A repeated event or the backstop may continue the rollout."
-        yield "To rule that out, repeat this command as a user who may update that Lease."
-    else:
-        if situation.active_run is None:
-            yield "The stop is recorded, so that neither a repeated event nor the backstop starts a run."
+            risk += ", unless the run records the stop as it ends"
+        return False, [
+            f"The stop could not be recorded in the Lease: {error}",
+            f"{risk}.",
+            "To rule that out, repeat this command as a user who may update that Lease.",
+        ]
+    if situation.active_run:
+        return True, []
+    return True, ["The stop is recorded, so that neither a repeated event nor the backstop starts a run."]
 
 
 def _stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
@@ -145,7 +180,7 @@ def _stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
 
-def _advice_after_stop(situation: Situation) -> Iterator[str]:
+def _advice_after_stop(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
     for run in situation.manually_queued_runs:
@@ -159,10 +194,10 @@ def _advice_after_stop(situation: Situation) -> Iterator[str]:
             for command in commands:
                 yield f"  {command}"
         return
-    yield from _gate_advice(situation)
+    yield from _gate_advice(situation, is_recorded=is_recorded)
 
 
-def _gate_advice(situation: Situation) -> Iterator[str]:
+def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     """Yield whether the gate now holds the rollout, and what can still pass it: overrides, exempt pools and permits."""
     snapshot = situation.poll.snapshot
     gate_close_line = f"  {cluster_command('gate close', snapshot)}"
@@ -171,13 +206,18 @@ def _gate_advice(situation: Situation) -> Iterator[str]:
     replacements = finishable_replacements(situation)
     replacement_needs_run = any(needs_run_to_complete(situation.poll, replacement) for replacement in replacements)
     needs_run = has_held_removal or replacement_needs_run
+    outlasts_commits = is_recorded and _outlasts_commits(situation)
 
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
         yield gate_close_line
-    elif needs_run and not situation.manually_queued_runs:
-        yield "The rollout is held. To continue it later:"
+    elif (needs_run or outlasts_commits) and not situation.manually_queued_runs:
+        state = "The rollout is held, and so is every later commit" if outlasts_commits else "The rollout is held"
+        yield f"{state}. To continue it later:"
         yield f"  {continue_command(situation)}"
+    if not _outlasts_commits(situation):
+        yield "A commit that gives a pool a new spec will continue its rollout, even if it keeps the stopped change."
+        yield from _ways_to_outlast_a_commit(situation)
 
     for pool in pending_pools:
         if pool.is_exempt:
@@ -218,7 +258,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         if failures:
             raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
-    lines = list(_record_stop(cluster, situation))
+    is_recorded, lines = _record_stop(cluster, situation)
     automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
     lines += _stop_queued_runs(cluster, situation, automatic_runs)
     if situation.active_run and situation.active_run is not run:
@@ -235,7 +275,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         f"{name} finishes the current machine, and takes no other. To follow it:",
         f"  {cli_command('watch', situation)}",
     ]
-    return [*lines, *_advice_after_stop(situation)]
+    return [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
 
 
 def _find_finishing_run(situation: Situation) -> Run | None:

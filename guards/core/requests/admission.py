@@ -38,6 +38,8 @@ from guards.core.request_record import (
     fingerprint_specs,
     is_request_of_run,
     known_generation,
+    outdated_pools,
+    stop_of,
     with_generation,
     with_request,
 )
@@ -159,9 +161,12 @@ def refuse_run_of_older_workflow(
         return None
     if not submitter_created_at <= record.stopped_at <= run.created_at:
         return None
-    if not any(poll.parameters.covers(pool.scope) for pool in held_pools(poll, record)):
-        return None
-    return _refused_result(poll, "stopped", describe_stop(poll, record))
+    if any(poll.parameters.covers(pool.scope) for pool in held_pools(poll, record)):
+        return _refused_result(poll, "stopped", describe_stop(poll, record))
+    if poll.parameters.stop_until_submit and stop_of(record).scopes:
+        # Even a run with nothing to do would end the stop, and release a commit that has yet to be applied.
+        return _refused_result(poll, "stopped", "the rollout was stopped after this run's Workflow had been started")
+    return None
 
 
 def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | None:
@@ -230,6 +235,7 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
         pools={pool.reference: (pool.generation, machine_spec(snapshot, pool)) for pool in snapshot.pools},
+        outdated_pools=outdated_pools(snapshot, parameters.scope),
     )
 
 

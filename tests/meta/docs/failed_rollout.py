@@ -37,7 +37,8 @@ class Homelab(World):
             super().__init__(replace(PLAIN, workers={POOL: 3}, slow_hardware=True, deletion_order="Oldest"))
         self.git = self._repository
         self.cluster.change_pool_spec(POOL, deletion_order="Oldest")
-        self.cluster.installed = lambda: {"enforce": "true", "controlPlaneTimeout": "45m", "workersTimeout": "60m"}
+        timeouts = {"controlPlaneTimeout": "45m", "workersTimeout": "60m"}
+        self.cluster.installed = lambda: {"enforce": "true", "stopUntilSubmit": "true", **timeouts}
         self.cluster.receiver = self
         self.shown: list[str] = []
         """What the operator has seen, in order."""

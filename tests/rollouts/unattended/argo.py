@@ -30,6 +30,7 @@ class Workflow(WatchedRun):
         given = {name: value for name, value in self.arguments.items() if value}
         super().__init__(argo, **argo.settings | given, workflowName=record.name, workflowUid=record.uid)
         self.name, self.record, self.creator = record.name, record, creator
+        self.created_at = argo.seconds
         self.started_at: float | None = None
         self.finished_at: float | None = None
         self.ending = ""

@@ -54,6 +54,10 @@ class Installation(Argo):
         self.send_event()
         self.live(60)
 
+    @property
+    def stops_until_submit(self) -> bool:
+        return self.settings.get("stopUntilSubmit") == "true"
+
     # Time
 
     def live(self, seconds: float = HOUR, until=lambda: False) -> None:
@@ -145,7 +149,11 @@ class Installation(Argo):
         config = self.machines(self.pool(pool))[0].template.config
         if config == self.pool(pool).template.config or config == "expiring":
             return
-        self.note(f"revert of {pool}")
+        self.push_config(pool, config)
+
+    def push_config(self, pool: str, config) -> None:
+        """Give the pool a spec that it has had before."""
+        self.note(f"{pool} returns to {config}")
         self.change_pool_spec(pool, config=config)
         self.referee.committed([pool])
         if pool == "cp":
@@ -213,12 +221,21 @@ class Installation(Argo):
         finally:
             self.client = "step"
         self.note(f"stop {flags}: {output}")
-        is_between_runs = "Nothing was changed" not in output.text and not all(
-            each.up_to_date for each in self.machines()
-        )
-        if output.exit == 0 or is_between_runs:
+        has_something_to_stop = self.stops_until_submit or not all(each.up_to_date for each in self.machines())
+        if output.exit == 0 or (has_something_to_stop and "Nothing was changed" not in output.text):
             self.referee.stopped()
         return output.text
+
+    def type_in(self, command: str) -> None:
+        """Run a command that a notification has advised, and start the runs that it submits."""
+        terminal = Terminal(self)
+        terminal.client, self.client = self, "person"
+        try:
+            terminal.run(command)
+        finally:
+            self.client = "step"
+        for arguments in terminal.submitted:
+            self.submit(**{name: value for name, value in arguments.items() if name not in CLUSTER})
 
     def restore(self) -> None:
         """Restore the Cluster API objects beside their Lease. The Sensor sees a new control plane."""
@@ -287,7 +304,7 @@ class Installation(Argo):
         record.get("request", {}).pop("pools", None)
         lease.annotations["capi-rollout/request"] = json.dumps(record)
         self.touch(lease)
-        self.referee.stored_by_earlier_release()
+        self.referee.stops.stored_by_earlier_release()
 
     # Observations
 

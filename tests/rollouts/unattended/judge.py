@@ -4,10 +4,7 @@
 2. A commit that does not boot costs one machine.
 3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
-5. A stop applies to the spec that each pool has at that moment. It ends for a pool whose machines get a new spec, and
-   for the pools in the scope of a person's later run that passes preflight. One that an earlier release has stored
-   ends only by such a run. No machine leaves a stopped pool, except by a repair or as the successor that a retry names,
-   and no automatic run takes a worker past a stopped control plane.
+5. A stop holds. `stop_judges` has that rule, with and without `stopUntilSubmit`.
 """
 
 import re
@@ -15,10 +12,9 @@ from collections import Counter
 from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
+from tests.rollouts.unattended.stop_judges import PEOPLE, LastingStopJudge, SpecStopJudge
 from tests.support.rollouts.lab import DAY, HOUR
 
-PEOPLE = ("person", "workflow")
-STOPS = ("stop", "terminate", "delete")
 ACCIDENTS = ("lost-pod", "full")
 OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
 """A request has the specs of its scope only, so a continuation can narrow that, but not widen it."""
@@ -37,12 +33,7 @@ class RequestJudge:
         self.site = site
         self.last_change = 0.0
         self.request: Request | None = None
-        self.stopped_pools: set[str] = set()
-        self.stopped_by_earlier_release: set[str] = set()
-        self._lifting_run = None
-        """A person's run that has begun since the last stop, until its preflight is over."""
-        self._stoppable_run = None
-        """The run whose end in Argo would be a new stop. Nothing can record that for a run whose pods cannot start."""
+        self.stops = LastingStopJudge(site) if site.stops_until_submit else SpecStopJudge(site)
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -64,7 +55,7 @@ class RequestJudge:
     def committed(self, pools) -> None:
         """The machines of these pools have got a new spec."""
         self._check_grants()
-        self.stopped_pools -= set(pools)
+        self.stops.committed(pools)
         self.new_changes |= set(pools)
         if "cp" in pools:
             self.has_new_commit, self._committed_at = True, self.site.seconds
@@ -84,46 +75,22 @@ class RequestJudge:
         self._check_grants()
         self.request, self.has_new_commit = None, False
         self.allowed.clear()
-        self._stop_every_pool()
-
-    def _stop_every_pool(self) -> None:
-        self.stopped_pools, self._lifting_run, self._stoppable_run = set(self.specs()), None, None
-
-    def stored_by_earlier_release(self) -> None:
-        self.stopped_by_earlier_release = set(self.specs())
-
-    def is_stopped(self, pool: str) -> bool:
-        return pool in self.stopped_pools | self.stopped_by_earlier_release
-
-    def _follow_stops(self) -> None:
-        """Notice that a person's run has passed preflight, and that somebody has ended a run in Argo."""
-        run = self._lifting_run
-        if run and any(
-            node["templateName"] == "preflight" and node["phase"] == "Succeeded" for node in run.nodes.values()
-        ):
-            in_scope = {name for name in self.specs() if run.parameters.covers(self.site.pool(name).scope)}
-            self.stopped_pools -= in_scope
-            self.stopped_by_earlier_release -= in_scope
-            self._lifting_run = None
-        if self._stoppable_run and self._stoppable_run.ending in STOPS:
-            self._stop_every_pool()
+        self.stops.stopped()
 
     def forgot(self) -> None:
-        self.request, self.stopped_pools, self.stopped_by_earlier_release = None, set(), set()
+        self.request = None
+        self.stops.forgot()
         self.has_new_commit |= self.site.seconds - self._committed_at < DAY
 
     def began(self, run) -> None:
-        self._follow_stops()
+        self.stops.began(run)
         specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
         self.allowed[run.name] = {}
         if run.creator == "backstop":
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
         if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
             return
-        self._stoppable_run = run if self.site.can_pull else None
         is_repair = run.parameters.repair or run.parameters.repair_machines
-        if run.creator in PEOPLE and not is_repair:
-            self._lifting_run = run
         if self._is_new_request(run):
             self.request = Request(run, specs)
             self.allowed[run.name] = specs
@@ -155,6 +122,7 @@ class RequestJudge:
 
     def ended(self, run) -> None:
         self._check_grants()
+        self.stops.ended(run)
         if self.allowed.pop(run.name, None) and self.request:
             if run is not self.request.run and run.sentence.startswith("superseded"):
                 return  # a continuation that did not begin leaves the request as it was
@@ -163,7 +131,7 @@ class RequestJudge:
 
     def _check_grants(self) -> None:
         site = self.site
-        self._follow_stops()
+        self.stops.follow()
         for grant in site.grants[self._grants :]:
             self._grants += 1
             self._waits_since, self.last_change = None, site.seconds
@@ -174,16 +142,7 @@ class RequestJudge:
             is_fix = name in allowed and bool(grant.machines) and set(grant.machines) <= unbootable
             is_asked_for = allowed.get(name) == self.specs()[name] or follows_commit or is_fix
             assert is_asked_for, f"nobody asked for {grant.machines}"
-            self._check_stop(grant)
-
-    def _check_stop(self, grant) -> None:
-        run = next(run for run in reversed(self.site.runs) if run.name == grant.run)
-        if run.parameters.repair or set(grant.machines) & set(run.parameters.repair_machines):
-            return
-        assert not self.is_stopped(grant.pool.name), f"{grant.machines} left a stopped pool"
-        if run.creator not in PEOPLE and self.is_stopped("cp"):
-            control_plane = self.site.machines(self.site.control_plane)
-            assert all(machine.up_to_date for machine in control_plane), f"{grant.machines} passed the control plane"
+            self.stops.check(grant)
 
     def check(self) -> None:
         machines = [(machine.name, machine.is_reported_ready()) for machine in self.site.machines()]

@@ -13,6 +13,7 @@ AFTER_A_STOP = (
     "scaling", "restore", "refused_submit", "repair", "retry", "stop_after_machine", "new_control_plane", "revert",
     "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod",
 )  # fmt: skip
+NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
 
 def event(method):
@@ -21,11 +22,12 @@ def event(method):
 
 
 class Sequence:
-    def __init__(self, seed: int) -> None:
-        self.pick = Random(seed).choice
+    def __init__(self, seed: int, **settings: str) -> None:
+        self.random = Random(seed)
+        self.pick = self.random.choice
         starts = self.pick((None, "lost-events", "continue", "continue", "all", "all"))
         self.site = JudgedInstallation(
-            starts, provider=self.pick(("talos", "kubeadm")), has_trigger=seed % 5 != 4, seed=seed
+            starts, provider=self.pick(("talos", "kubeadm")), has_trigger=seed % 5 != 4, seed=seed, **settings
         )
 
     def play_after_a_stop(self) -> None:
@@ -33,6 +35,12 @@ class Sequence:
         stop = self.pick(("stop", "stop_command", "stop_between_runs", "stop_of_an_earlier_release"))
         names = [stop, *(self.pick(AFTER_A_STOP) for _ in range(3)), self.pick(("scaling", "new_control_plane"))]
         self._play([getattr(Sequence, name) for name in names])
+
+    def play_against_a_stop(self) -> None:
+        """Stop a rollout, and go on with all the events that only look like a request to continue, and two others."""
+        names = [*NO_REQUEST_TO_GO_ON, self.pick(AFTER_A_STOP), self.pick(("submit", "submit_one_scope"))]
+        self.random.shuffle(names)
+        self._play([getattr(Sequence, name) for name in (self.pick(("stop", "stop_command")), *names)])
 
     def play(self, length: int = 6) -> None:
         self._play(self.pick(EVENTS) for _ in range(length))
@@ -245,6 +253,44 @@ class Sequence:
             self.site.store_as_earlier_release()
 
     @event
+    def version_bump(self):
+        """Change every pool, as a bot does."""
+        self.site.push("w", "cp")
+
+    @event
+    def self_heal(self):
+        """Revert a pool by hand. The GitOps tool then applies the commit again."""
+        pool = self.pick(("cp", "cp", "w"))
+        committed = self.site.pool(pool).template.config
+        self.site.push_revert(pool)
+        self.site.live(self.pick((0, 20, 60, 2 * PASS)))
+        if self.site.pool(pool).template.config != committed:
+            self.site.push_config(pool, committed)
+
+    @event
+    def stop_before_the_sync(self):
+        self.site.stop()
+        self.site.live(120)
+        self.commit()
+
+    @event
+    def advice_for_a_broken_host(self):
+        """Break a worker of a stopped rollout, and submit the first run that is advised."""
+        site = self.site
+        workers = site.machines(site.pool("w"))
+        if site.unfinished or not site.referee.stops.is_stopped("w") or not all(each.is_serving for each in workers):
+            return
+        name, told = workers[0].name, len(site.messages)
+        site.fail(name)
+        site.live(HOUR)
+        commands = [command for message in site.messages[told:] for command in message.commands]
+        if command := next((command for command in commands if " submit " in command), None):
+            site.type_in(command)
+            site.live(2 * PASS)
+            assert site.referee.stops.is_stopped("w"), f"the advice for {name} has ended the stop: {command}"
+        site.recover(name)
+
+    @event
     def new_control_plane(self):
         self.site.push("cp")
 
@@ -290,6 +336,10 @@ class Sequence:
         if self.pick((True, False)):
             self.site.live(2)
             self.lost_pod()
+
+    @event
+    def submit_one_scope(self):
+        self.site.submit(scope=self.pick(("control-plane", "workers")))
 
     @event
     def resubmit(self):

@@ -266,15 +266,96 @@ def test_a_failed_precondition_of_stopped_workers_does_not_hold_the_control_plan
     assert site.removed == CP
 
 
-def test_a_stop_that_has_ended_does_not_come_back_with_its_spec(install):
+def test_stopped_workers_are_stopped_again_if_their_spec_returns(install):
     site = stopped_workers(install)
     stopped_config = site.pool("w").template.config
     site.push_revert("w")
     site.live(PASS)
-    site.change_pool_spec("w", config=stopped_config)
+    site.push_config("w", stopped_config)
     site.push("cp")
-    settle(site)
+    assert "[stopped]" in settle(site).sentence
+    assert site.removed == ["w-1", *CP]
+
+
+def stopped_control_plane(install, how="command"):
+    """Return an installation in which a commit was stopped after cp-1, with the old config and the stopped one."""
+    site = install(None)
+    old_config = site.pool("cp").template.config
+    site.push("cp")
+    run = site.until_removed()
+    if how == "command":
+        site.stop("--after-machine")
+    else:
+        getattr(run, how)()
+    site.live(PASS)
+    return site, old_config, site.pool("cp").template.config
+
+
+@pytest.mark.parametrize(
+    ("how", "seconds"), [("command", 20), ("command", 60), ("stop", PASS), ("terminate", PASS), ("delete", 60)]
+)
+def test_a_self_heal_after_a_revert_by_hand_is_stopped_again(install, how, seconds):
+    site, old_config, stopped_config = stopped_control_plane(install, how)
+    site.push_config("cp", old_config)
+    site.live(seconds)
+    site.push_config("cp", stopped_config)
+    site.live(2 * PASS)
+    assert "[stopped]" in site.runs[-1].sentence
+    assert not {"cp-2", "cp-3"} & set(site.removed)
+
+    site.push_config("cp", old_config)
+    assert settle(site).exit == 0
     assert site.converged
+
+
+def test_each_of_two_stopped_specs_is_stopped_again(install):
+    site, _, first_config = stopped_control_plane(install)
+    site.push("cp")
+    site.until_removed()
+    site.stop()
+    site.live(PASS)
+    removed = site.removed
+    site.push_config("cp", first_config)
+    assert "[stopped]" in settle(site).sentence
+    assert site.removed == removed
+
+
+def test_a_stopped_spec_may_return_after_a_persons_run(install):
+    site, old_config, stopped_config = stopped_control_plane(install)
+    site.push_config("cp", old_config)
+    settle(site)
+    site.submit()
+    settle(site)
+    site.push_config("cp", stopped_config)
+    assert settle(site).exit == 0
+    assert site.converged
+
+
+def test_the_revert_to_a_spec_that_was_up_to_date_at_a_stop_goes_on_by_itself(install):
+    site = stopped_workers(install, None, provider="kubeadm")
+    site.push("cp", boots=False)
+    settle(site)
+    site.push_revert("cp")
+    settle(site)
+    assert site.removed == ["w-1", "cp-1", "cp-4"]
+
+
+def test_stop_says_that_a_commit_continues_the_rollout(install):
+    site = install(None)
+    site.push("w")
+    text = site.stop()
+    assert all(words in text for words in ("will continue", "stopUntilSubmit", "capi-rollout/hold="))
+
+
+def test_stop_says_that_it_has_stopped_nothing_and_its_hold_works(install):
+    site = install(None)
+    text = site.stop()
+    assert all(words in text for words in ("Nothing was stopped", "stopUntilSubmit"))
+    (hold,) = (line.strip() for line in text.splitlines() if "capi-rollout/hold=" in line)
+    site.type_in(hold)
+    site.push("cp", "w")
+    assert "[hold]" in settle(site).sentence
+    assert not site.removed
 
 
 def test_a_provider_upgrade_ends_no_stop_of_the_control_plane(install):

@@ -53,6 +53,7 @@ def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **change
         spec_fingerprints=fingerprint_specs(seen()),
         outdated_count=2 if scope is Scope.ALL else 1,
         pools={each.reference: (each.generation, machine_spec(seen(), each)) for each in seen().pools},
+        outdated_pools=tuple(each.reference for each in seen().pools if scope in (Scope.ALL, each.scope)),
     )
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
     return RequestRecord(**uids, handled_generation=2, request=replace(request, **changes), run_ending=ending)

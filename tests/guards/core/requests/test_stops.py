@@ -104,6 +104,47 @@ def test_the_templates_that_a_pending_upgrade_rotates_are_no_new_spec():
     assert "w" not in stopped_names(record, with_workers(upgraded, template_fingerprint="committed"))
 
 
+def test_only_the_latest_stopped_specs_are_kept():
+    record = recorded()
+    for number in range(12):
+        record = with_stop(record, NOON, seen(template=str(number)))
+    held = [number for number in range(13) if "w" in stopped_names(record, seen(template=str(number)))]
+    assert held == list(range(1, 12))
+
+
+@pytest.mark.parametrize(("ending", "is_stopped"), [(None, True), (Ending.SUCCEEDED, False)])
+def test_a_spec_that_the_stopped_run_had_finished_is_stopped_again(ending, is_stopped):
+    record = with_current_specs(with_stop(recorded(ending), NOON, seen("cp-1")), seen(template="b"))
+    assert ("w" in stopped_names(record)) is is_stopped
+
+
+@pytest.mark.parametrize(("config", "is_stopped"), [("bad", True), ("good", False)])
+def test_an_earlier_spec_is_compared_across_api_versions(config, is_stopped):
+    def state(version, config):
+        return with_workers(seen(), spec_parts={f"config/{version}": config})
+
+    record = with_current_specs(with_stop(recorded(), NOON, state("v1beta1", "bad")), state("v1beta1", "old"))
+    assert ("w" in stopped_names(record, state("v1beta2", config))) is is_stopped
+
+
+@pytest.mark.parametrize(
+    ("state", "has_key", "left"),
+    [
+        (seen("cp-1"), "true", []),
+        (seen("cp-1"), "false", ["w"]),
+        (seen(), "true", ["w"]),
+        (seen("cp-1", paused=True), "true", ["w"]),
+        (with_workers(seen("cp-1"), paused_object_names=("MachineSet w-a",)), "true", ["w"]),
+        (with_workers(seen("cp-1"), pending_upgrade_message="pending"), "true", ["w"]),
+        (with_workers(seen("cp-1"), unknown_state_reasons=("generation 3 is not observed",)), "true", ["w"]),
+    ],
+)
+def test_with_the_key_a_run_also_ends_the_stop_of_a_scope_in_which_nothing_waits(state, has_key, left):
+    record = replace(recorded(None, scope=CP), stop=with_stop(recorded(), NOON).stop)
+    poll = polled(state, workflowUid="earlier", scope=CP, stopUntilSubmit=has_key)
+    assert stopped_names(record_passed_preflight(poll, record)) == left
+
+
 def test_a_pool_that_is_missing_during_a_restore_stays_stopped():
     without_workers = replace(seen(), pools=seen().pools_in_scope(Scope.CONTROL_PLANE))
     assert stopped_names(with_current_specs(after_a_stop(), without_workers)) == ["cp", "w"]
