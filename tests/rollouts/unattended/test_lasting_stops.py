@@ -141,7 +141,10 @@ def test_a_refused_run_ends_no_stop(lasting):
 
 
 def test_a_repair_replaces_the_broken_machine_and_ends_no_stop(lasting):
-    site = stopped_workers(lasting, "all", workers={"w": 3})
+    site = lasting("all", workers={"w": 3})
+    site.push("w")
+    site.submit()
+    site.until_removed()
     site.stop("--after-machine")
     site.live(2 * PASS)
     faults.not_ready(site, "w-2")
