@@ -75,6 +75,12 @@ class FindingReported:
     rule: str
     message: str
     subject: str = ""
+    rebooted: str = ""  # the Machine whose freed host the run has rebooted, if the message reports that
+
+    @property
+    def is_action(self) -> bool:
+        """Whether it reports a reboot or a deletion by the run."""
+        return bool(self.rebooted) or self.rule == "act"
 
     @property
     def finding(self) -> Finding:

@@ -30,10 +30,14 @@ def describe_unfinished_steps(
     for record in replacements:
         if record.removal_started_at is None:
             continue
-        steps.append(f"{record} is unfinished, and waits for {record.wait_message}")
+        steps.append(describe_unfinished_replacement(record))
         steps += _describe_pending_reboots(record, hosts)
         steps += _describe_pending_hooks(record, parameters, storage_steps)
     return steps
+
+
+def describe_unfinished_replacement(record: Replacement) -> str:
+    return f"{record} is unfinished, and waits for {record.wait_message}"
 
 
 def _describe_pending_reboots(record: Replacement, hosts: Sequence[FreedHost]) -> list[str]:

@@ -66,7 +66,7 @@ class Finding:
     key: str = dataclasses.field(default="", compare=False)
     """An ID among the findings of the same rule, such as the key of a wait or the waiver of a precondition."""
     summary: str = dataclasses.field(default="", compare=False)
-    """The cause as a notification words it. Empty if `text` is short enough for that."""
+    """The cause as a notification or `status` words it, without the subject. Empty if `text` serves for that."""
 
     def __str__(self) -> str:
         return sentences.format_findings([self])
@@ -86,6 +86,14 @@ class Finding:
         """The name of the Machine that is the subject, or ""."""
         kind, _, name = self.subject.partition(" ")
         return name if kind == "Machine" else ""
+
+
+def with_status(cause: Finding, status: str) -> Finding:
+    """Return the finding with what it means for its pool, such as "w-1 is held". A broken workload stays in front."""
+    summary = ""
+    if cause.rule == "workload":
+        summary = f"{cause.text}; {cause.subject}: {status}" if cause.subject else cause.text
+    return replace(cause, text=f"{status}: {cause.text}", summary=summary)
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +160,7 @@ class Wait:
             status = f"{self.delayed_machines_text} are held"
         else:
             status = f"{self.delayed_machines_text} is held"
-        return Finding(self.rule, f"{status}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
+        return with_status(Finding(self.rule, self.text, self.pool, remedies=self.remedies, key=self.key), status)
 
     # Former field names, kept for programs that read `Result.suspension`.
     seen = property(lambda wait: wait.detail)

@@ -1,6 +1,7 @@
 """Build the `events` output parameter of a step's pod: a JSON array of bounded size, with one event per line.
 
-If there are too many events of one type, those in the middle are replaced by a single `dropped` event that counts them.
+If the events do not fit, each type keeps to its share of the space: those in the middle are replaced by a single
+`dropped` event that counts them.
 """
 
 import json
@@ -26,10 +27,12 @@ EVENTS_OUTPUT = "events"
 MAX_EVENTS_BYTES = 72 * 1024  # for a step's last pod; the closing `end` event does not count toward it
 MAX_RETRIED_EVENTS_BYTES = 12 * 1024  # for a pod that Argo will retry; the Workflow may keep up to 50 of those
 
+_ACTION = "action"  # the findings that report what the run did, which its holds must not displace
 SHARES_BY_EVENT_TYPE = {
     MachineChanged.type: 7,
-    MachineWaiting.type: 4,
+    MachineWaiting.type: 2,
     FindingReported.type: 3,
+    _ACTION: 2,
     PermitChanged.type: 2,
     ReplacementChanged.type: 2,
 }
@@ -45,7 +48,7 @@ MAX_COMMANDS_BYTES = 32 * 1024
 MAX_CAUSES_BYTES = 12 * 1024
 MAX_RETRIED_CAUSES_BYTES = 1024  # for a pod that Argo will retry
 
-_RESERVED_BYTES = 512  # for the JSON brackets and the `start` and `dropped` events
+_RESERVED_BYTES = 640  # for the JSON brackets and the `start` and `dropped` events
 _SEPARATOR = ",\n"
 
 
@@ -69,28 +72,37 @@ class EventLog:
             self._buffers[event_type] = HeadTailBuffer(half_share_bytes * share)
         self._single_events: dict[str, _Entry] = {}  # the latest of each type that has no share, such as `start`
         self._count = 0
+        self._all_entries: list[_Entry] = []  # of the types that have a share, for as long as they fit
+        self._free_bytes = limit - _RESERVED_BYTES
 
     def add(self, event: Event) -> None:
         self._count += 1
         entry = _Entry(self._count, event)
         if event.type in self._buffers:
             size = len(encode_event(event).encode()) + len(_SEPARATOR)
-            self._buffers[event.type].append(entry, size)
+            is_action = isinstance(event, FindingReported) and event.is_action
+            self._buffers[_ACTION if is_action else event.type].append(entry, size)
+            self._free_bytes -= size
+            if self._free_bytes >= 0:
+                self._all_entries.append(entry)
         else:
             self._single_events[event.type] = entry
 
     def to_json(self) -> str:
         """Return the JSON array, with one `dropped` event in place of each type's omitted events."""
-        entries = list(self._single_events.values())
+        entries = self._all_entries if self._free_bytes >= 0 else self._entries_within_shares()
+        ordered = sorted([*self._single_events.values(), *entries], key=lambda entry: entry.number)
+        return "[" + _SEPARATOR.join(encode_event(entry.event) for entry in ordered) + "]"
+
+    def _entries_within_shares(self) -> list[_Entry]:
+        entries = []
         for event_type, buffer in self._buffers.items():
             entries += buffer.items()
             if buffer.first_dropped is not None:
                 number, event = buffer.first_dropped
                 placeholder = EventsDropped(event.at, of=event_type, count=buffer.dropped_count)
                 entries.append(_Entry(number, placeholder))
-
-        entries.sort(key=lambda entry: entry.number)
-        return "[" + _SEPARATOR.join(encode_event(entry.event) for entry in entries) + "]"
+        return entries
 
 
 def encode_event(event: Event) -> str:

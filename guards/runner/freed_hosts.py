@@ -21,6 +21,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.freed import FreedHost, HostStage
+from guards.core.history import FindingReported
 from guards.core.hosts import reboots
 from guards.core.hosts.last_copies import (
     awaits_first_heartbeats,
@@ -247,8 +248,10 @@ class HostRebooter:
             except _ATTEMPT_ERRORS as error:  # caught here, so that the host keeps the storage risks that were read
                 return self._note_blocked(poll, host, str(error))
 
-            updated_host, log_text = _send_request(channel, recorded_host)
-        self.journal.log_line(self.clock.now(), Finding("freed-host", log_text))
+            updated_host, log_text, is_accepted = _send_request(channel, recorded_host)
+        now = self.clock.now()
+        event = FindingReported(now, "freed-host", log_text, rebooted=host.machine_name if is_accepted else "")
+        self.journal.log_line(now, event.finding, event)
         return with_host(poll, updated_host)
 
     def _recheck_management_cluster(self, poll: Poll, host: FreedHost) -> None:
@@ -303,16 +306,16 @@ class HostRebooter:
         return recorded_host
 
 
-def _send_request(channel: Channel, host: FreedHost) -> tuple[FreedHost, str]:
-    """Send the recorded request. Return the host and a log line."""
+def _send_request(channel: Channel, host: FreedHost) -> tuple[FreedHost, str, bool]:
+    """Send the recorded request. Return the host, a log line, and whether the host may have accepted it."""
     try:
         channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
     except OutcomeUnknown:
-        return host, f"{host} may be rebooting: it did not answer the request"
+        return host, f"{host} may be rebooting: it did not answer the request", True
     except TalosError as error:
         host = replace(host, reboot_blocked_reason=printable(str(error), _MAX_REASON_LENGTH))
-        return host, f"{host} is not rebooted: {host.reboot_blocked_reason}"
-    return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it"
+        return host, f"{host} is not rebooted: {host.reboot_blocked_reason}", False
+    return host, f"rebooted {host}, which {host.machine_name} has left, so that Sidero wipes it", True
 
 
 def _require_quorum_without(host: FreedHost, poll: Poll, talos: TalosHosts) -> None:

@@ -22,10 +22,9 @@ from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import current_notifications
-from guards.core.rollout.messages.notifications import Message, result_message
+from guards.core.rollout.messages.notifications import Message, had_nothing_to_do, result_message
 from guards.core.rollout.messages.status import describe_up_to_date
 from guards.core.verdict import Result, Verdict
-from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported_proxy
 from guards.kube.api.transport import Limits, Transport, describe_failure_kind
@@ -109,6 +108,8 @@ class Notifier:
         """
         if not has_run_ended(self._session.lock.lease_state, self._session.parameters.workflow_uid):
             return
+        if had_nothing_to_do(result, poll.run_state):
+            return
         # The state of the last step's machines says little about the whole run, so keep only the notes that follow it.
         notes = result.sentence.removeprefix(describe_up_to_date(poll, self._session.scope)).removeprefix("; ")
         message = result_message(poll.parameters, replace(result, sentence=notes), poll.now, poll.run_state, poll)
@@ -177,11 +178,10 @@ def send_final_notification(  # noqa: PLR0913 - `report` has each of these, or N
     run_state = None  # what this run's earlier steps have stored
     if lease_state is not None and lease_state.saved_by_run_uid == parameters.workflow_uid:
         run_state = lease_state.run_state
-    message = result_message(parameters, result, clock.now(), run_state, poll)
-    had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
-    if had_nothing_to_do:
+    if had_nothing_to_do(result, run_state):
         return ""
 
+    message = result_message(parameters, result, clock.now(), run_state, poll)
     confirmed_by_id = run_state.notification_delivery if run_state else {}
     is_confirmed = confirmed_by_id.get(message.id, False)
     may_be_duplicate = message.id in confirmed_by_id and not is_confirmed

@@ -1,7 +1,8 @@
 """The model of a notice: one condition that needs an operator's attention, with the commands to run.
 
-`status` prints a notice's `what`, `impact` and `commands`. `explain` opens with the `headline` of the worst notice,
-and prints `details` in place of `what`. For example, the notice about a failed run has these texts:
+`status` prints a notice's `what`, `impact` and `commands`, or only the `cause` if `what` includes advice. `explain`
+opens with the `headline` of the worst notice, and prints `details` in place of `what`. For example, the notice about a
+failed run has these texts:
 
     what:     Run prod-x7k2p failed: CAUSE
     impact:   The next run needs --acknowledge.
@@ -91,13 +92,17 @@ class Insight(BaseModel):
     details: tuple[str, ...] | None = Field(default=None, exclude=True)
     """The lines that `explain` prints instead of `what`."""
     cause: str = Field(default="", exclude=True)
-    """`what` without its advice. Empty if it has none."""
+    """`what` without any advice. If it is set, `status` prints this, and leaves a choice of remedies to `explain`."""
     choices: tuple[str, ...] = Field(default=(), exclude=True)
     """Alternatives that a terminal lists below `cause`, in place of the advice in `what`."""
     key: str = Field(default="", exclude=True)
     """A stable ID among the notices of one rule, for a notice whose text can change. Empty if the headline suffices."""
     routine: bool = Field(default=False, exclude=True)
     """Whether it is a wait that a run resolves by itself, such as for a hook or for a check's first result."""
+    ended_run: str = Field(default="", exclude=True)
+    """The name of the run whose ending it explains, if any."""
+    is_implied_by_stop: bool = Field(default=False, exclude=True)
+    """Whether it says nothing new beside the notice about a stop."""
     unchecked_object: str = Field(default="", exclude=True)
     """The object that `plan --git` could not look up, if the notice says no more than that."""
 
@@ -119,17 +124,21 @@ _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Insight:
     """Convert a rule's finding to a notice. `overrides` sets further fields, or replaces those listed before it.
 
-    The notice's text refers to its commands, which `status` prints below it.
+    The notice's text refers to its commands, which `plan` prints below it.
     """
     message, commands = sentences.separate_commands(finding)
     cause = format_subject_and_cause(finding)
     if finding.machine:
         cause = f"{finding.machine} {finding.text}"
+    details = split_clauses(cause)
+    if finding.summary:  # its first clause is the headline, which `explain` does not repeat, so the tag comes last
+        cause = finding.summary
+        details = split_clauses(f"{cause} [{finding.rule}]" if finding.rule else cause)
     fields: dict[str, Any] = {
         "what": message,
         "commands": commands,
         "headline": cause,
-        "details": tuple(split_clauses(cause)),
+        "details": tuple(details),
         **overrides,
         "cause": cause,
         "key": f"{finding.subject} {finding.key}",

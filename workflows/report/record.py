@@ -94,6 +94,8 @@ class Mark(Document):
     """The ID of the rule that reported the event, as in docs/rules.md. Empty if none."""
     grave: bool = False
     """True if this timeline event is a failure that ended a Workflow step."""
+    rebooted: str = Field(default="", exclude=True)
+    """The Machine whose freed host the run has rebooted, if the event reports that."""
 
 
 class Delay(Document):

@@ -19,7 +19,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.history import MachineState
-from guards.core.wording import format_count
+from guards.core.wording import format_count, join_truncated
 from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
 from guards.shared.messages import sentences
@@ -35,6 +35,7 @@ TABLE_HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "
 MAX_MESSAGE_CHARS = 2_000
 _MAX_DELAY_REASON_CHARS = 300
 _MAX_TABLE_REASON_CHARS = 50
+_MAX_REBOOTS_NAMED = 8
 REMEDIATION_RULE = "act"  # reports a reboot or a deletion by the run
 _NOTABLE_RULES = (REMEDIATION_RULE, "G4", "G6")
 """The rules whose findings are shown even if they cost no time, besides those that warn.
@@ -161,15 +162,15 @@ def select_events(report: Report) -> tuple[Mark, ...]:
 def select_notices(report: Report) -> list[Mark]:
     """Return the events that an operator must not miss, although they may have cost no time.
 
-    These are each remediation action, the first finding of each rule that warns, and the unfinished replacements. What
-    the verdict or a wait already cites is left out.
+    These are the reboots of freed hosts, each remediation action, the first finding of each rule that warns, and the
+    unfinished replacements. What the verdict or a wait already cites is left out.
     """
     cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
-    notices = []
+    notices = _summarize_reboots([event for event in report.marks if event.rebooted])
     for event in select_events(report):
         if event.rule == REMEDIATION_RULE:
             notices.append(event)
-        elif event.rule not in cited_rules and _is_notable(event.rule):
+        elif not event.rebooted and event.rule not in cited_rules and _is_notable(event.rule):
             cited_rules.add(event.rule)
             notices.append(event.model_copy(update={"what": _first_clause(event)}))
 
@@ -178,7 +179,17 @@ def select_notices(report: Report) -> list[Mark]:
     failed_hook_count = sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes)
     if len(left_open) > failed_hook_count:
         notices.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
-    return notices
+    return sorted(notices, key=lambda notice: notice.at)
+
+
+def _summarize_reboots(reboots: list[Mark]) -> list[Mark]:
+    """Return one mark for all reboots, which would otherwise fill the screen of a large cluster."""
+    machines = list(dict.fromkeys(reboot.rebooted for reboot in reboots))
+    if len(machines) <= 1:
+        return reboots[:1]
+    names = join_truncated(machines, most=_MAX_REBOOTS_NAMED)
+    what = f"rebooted {len(machines)} freed hosts, so that Sidero wipes them: those of {names} [freed-host]"
+    return [reboots[0].model_copy(update={"what": what})]
 
 
 def _is_notable(rule: str) -> bool:

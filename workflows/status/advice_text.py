@@ -74,7 +74,7 @@ def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
             if step > 0:
                 yield from _instruction_lines("    ", text, commands)
             elif position > 0 and remedy.purpose is Purpose.RERUN:
-                yield from _instruction_lines("  - ", f"then {text}", commands)
+                yield from _instruction_lines("  - ", sentences.rerun_conjunction(remedies[:position]) + text, commands)
             else:
                 yield from _instruction_lines("  - ", text, commands)
 

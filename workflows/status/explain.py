@@ -23,13 +23,12 @@ from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.wording import join_truncated
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
 from guards.shared.messages.sentences import as_sentence
-from guards.shared.messages.text import printable, split_clauses
+from guards.shared.messages.text import as_headline, printable, split_clauses
 from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies
 from workflows.live.notices.collect import collect_notices
 from workflows.live.progress import Phase, machine_phase
-from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 from workflows.status.rollout_state import (
     current_waits,
@@ -39,7 +38,6 @@ from workflows.status.rollout_state import (
     progress_lines,
 )
 
-_MAX_HEADLINE_LENGTH = 110
 MAX_DETAIL_LENGTH = 200  # `status` shows whole messages
 MAX_SENTENCE_LENGTH = 1000  # before a sentence is shortened or broken into lines
 _RULE_TAG_WIDTH = 25  # kept free in a line of details for a rule's ID, such as ` [budget]`
@@ -137,10 +135,6 @@ def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[s
     notice_lines = []
     for notice in notices:
         notice_lines += _details_of(notice)
-    # The notice about a stop also lists the open replacements, which may have notices of their own.
-    for record in known_open_replacements(situation):
-        if any(line.startswith(describe_replacement(record)) for line in notice_lines):
-            notice_lines = [line for line in notice_lines if not line.startswith(f"{record} is unfinished")]
     return [*notice_lines, *machine_lines(situation), *progress_lines(situation)]
 
 
@@ -166,19 +160,7 @@ def _normalize(text: str) -> str:
 
 
 def _headline(worst: Insight) -> str:
-    """Return as much of the first clause of the notice's headline as fits."""
-    clauses = split_clauses(worst.headline or worst.what)
-    text = printable(clauses[0], MAX_SENTENCE_LENGTH)
-
-    # Drop one trailing phrase at a time, and never leave a parenthesis open.
-    while len(text) > _MAX_HEADLINE_LENGTH:
-        end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
-        if end <= 0:
-            break
-        text = text[:end]
-        if text.count("(") > text.count(")"):
-            text = text[: text.rindex("(")].rstrip()
-    return printable(text, _MAX_HEADLINE_LENGTH)
+    return as_headline(worst.headline or worst.what)
 
 
 def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.checks import is_routine_wait
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
@@ -20,7 +21,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.rules import look_up_rule
-from guards.shared.messages.text import printable, split_clauses
+from guards.shared.messages.text import as_headline, printable, split_clauses
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
 from workflows.live.output.screen import format_rough_duration
@@ -47,8 +48,7 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
         featured = _pick_headline_machine(situation, busy_machines)
         return f"The rollout is in progress: {featured.name} is {describe_machine_state(situation, featured)}"
     if wait := next(current_waits(situation), None):
-        awaited = look_up_rule(wait.rule).waiting_for_phrase or "its preconditions"
-        return f"The rollout is waiting for {awaited}"
+        return _describe_wait(wait)
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
 
@@ -67,6 +67,12 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     if exempt_deployment_names(situation.poll.parameters):
         sentence += ", not counting exempt pools"
     return sentence
+
+
+def _describe_wait(wait: Wait) -> str:
+    if wait.rule == "workload" and not is_routine_wait(wait):
+        return as_headline(wait.text)
+    return f"The rollout is waiting for {look_up_rule(wait.rule).waiting_for_phrase or 'its preconditions'}"
 
 
 def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) -> Machine:

@@ -22,7 +22,7 @@ from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.permits import MACHINE, MACHINE_SET
 from guards.core.poll import Poll
-from guards.core.verdict import Finding, Wait
+from guards.core.verdict import Finding, Wait, with_status
 from guards.core.wording import join_truncated
 from guards.core.workloads import WorkloadBaseline
 from guards.shared.messages import sentences
@@ -87,7 +87,7 @@ def _pool_status(pool_plan: PoolGatePlan) -> Finding:
         verb = "go next" if is_plural else "goes next"
     else:
         verb = "are held" if is_plural else "is held"
-    return replace(blocker, text=f"{removal} {verb}: {blocker.text}", subject=pool.reference)
+    return with_status(replace(blocker, subject=pool.reference), f"{removal} {verb}")
 
 
 def _other_wait_findings(poll: Poll) -> list[Finding]:

@@ -165,7 +165,7 @@ def stalled_run_notice(
     if poll.snapshot.server_time - idle_since < timeout:
         return None
 
-    text = f"run {run.name} {state}, and has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
+    text = f"run {run.name} {state}; it has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     problems = _find_machine_problems(poll)
     if problems:
         text += f"; {_describe_problems(problems, record or RequestRecord())}"
@@ -220,12 +220,12 @@ def waiting_work_notice(
     ended_causes = _announced_causes(record) if is_whole and next_run.can_start else ()
     reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
     if problems:
-        reason = f"{_describe_problems(problems, record)}, and {reason}"
+        reason = f"{_describe_problems(problems, record)}; {reason}"
     elif ended_causes and idle_state.topic != RECOVERED_TOPIC:
         is_refusal_over = all(cause.startswith(_REFUSED) for cause in ended_causes)
-        reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}, but {reason}"
+        reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
 
-    text = f"{reason}: {_summarize_work(poll, replacement_texts)}"
+    text = "; ".join(filter(None, (reason, _summarize_work(poll, replacement_texts))))
     remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
     if awaits_turn:
         remedies = (commands.explain_remedy(poll),)
@@ -371,6 +371,7 @@ def _find_machine_problems(poll: Poll) -> dict[str, str]:
 
 
 def _describe_problems(problems: Mapping[str, str], record: RequestRecord) -> str:
-    """Join the first few problems, beginning with those that are news."""
+    """Join the first few problems, beginning with those that are news. The first is a clause of its own."""
     announced = _announced_causes(record)
-    return join_truncated(problems[cause] for cause in sorted(problems, key=lambda cause: cause in announced))
+    first, *others = (problems[cause] for cause in sorted(problems, key=lambda cause: cause in announced))
+    return "; ".join(filter(None, (first, join_truncated(others, most=2))))

@@ -56,7 +56,7 @@ def describe_stop(poll: Poll, record: RequestRecord) -> str:
     text = f"the rollout of {join_truncated(held)} was stopped{when}"
     waiting = [str(pool) for pool in _other_pools_with_work(poll, record)]
     if waiting and is_all_work_stopped(poll, record):
-        text += f", and {join_truncated(waiting)} must wait for the control plane"
+        text += f"; {join_truncated(waiting)} must wait for the control plane"
     return text
 
 

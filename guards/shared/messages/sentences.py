@@ -221,26 +221,34 @@ def with_connecting_words(remedies_per_finding: Sequence[Sequence[Remedy]]) -> I
 
     The remedies of one finding are alternatives to each other.
     """
-    previous: Remedy | None = None
+    earlier: list[Remedy] = []
     for remedy in sort_by_risk(chain.from_iterable(remedies_per_finding)):
-        conjunction = _conjunction(previous, remedy, remedies_per_finding)
-        warning = _risk_warning(previous, remedy)
+        conjunction = _conjunction(earlier, remedy, remedies_per_finding)
+        warning = _risk_warning(earlier[-1] if earlier else None, remedy)
         yield conjunction + warning, remedy
-        previous = remedy
+        earlier.append(remedy)
 
 
-def _conjunction(previous: Remedy | None, remedy: Remedy, remedies_per_finding: Sequence[Sequence[Remedy]]) -> str:
+def _conjunction(earlier: Sequence[Remedy], remedy: Remedy, remedies_per_finding: Sequence[Sequence[Remedy]]) -> str:
     """Return the word that presents a remedy as the first one, an alternative, a follow-up or an addition."""
-    if previous is None:
+    if not earlier:
         return "next: "
+    previous = earlier[-1]
     if previous.finishes_a_revert:  # that remedy starts its own run, so it needs no follow-up
         return "or "
-    if remedy.purpose is Purpose.RERUN:  # a new run helps only after the cause is fixed
-        return "then "
+    if remedy.purpose is Purpose.RERUN:
+        return rerun_conjunction(earlier)
     if remedy.loss is not Risk.NOTHING:  # "also" would present a risky remedy as a required one
         return "or "
     is_for_same_finding = any(previous in group and remedy in group for group in remedies_per_finding)
     return "or " if is_for_same_finding else "also "
+
+
+def rerun_conjunction(earlier: Sequence[Remedy]) -> str:
+    """Return the words that present a rerun as the step after a fix, but never after a remedy with a run of its own."""
+    if not earlier[-1].ends_with_a_run:
+        return "then "
+    return "or " if all(remedy.ends_with_a_run for remedy in earlier) else "or after any other fix, "
 
 
 def _risk_warning(previous: Remedy | None, remedy: Remedy) -> str:

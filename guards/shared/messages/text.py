@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterable
 
 _ELLIPSIS = "…"
+_MAX_HEADLINE_CHARS = 110
+_MAX_CLAUSE_CHARS = 1000
 _MAX_REPR_CHARS = 80  # of a value that an error message quotes
 _JSON_BYTES_PER_COMMAND = 3  # commands are stored in a JSON list, which adds two quotation marks and a comma to each
 
@@ -68,6 +70,21 @@ def split_clauses(text: str) -> list[str]:
             start = token.end()
     parts.append(text[start:])
     return [part for part in parts if part]
+
+
+def as_headline(message: str) -> str:
+    """Return as much of the message's first clause as fits into a headline."""
+    text = printable(split_clauses(message)[0], _MAX_CLAUSE_CHARS)
+
+    # Drop one trailing phrase at a time, and never leave a parenthesis open.
+    while len(text) > _MAX_HEADLINE_CHARS:
+        end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
+        if end <= 0:
+            break
+        text = text[:end]
+        if text.count("(") > text.count(")"):
+            text = text[: text.rindex("(")].rstrip()
+    return printable(text, _MAX_HEADLINE_CHARS)
 
 
 def short_repr(value: object) -> str:

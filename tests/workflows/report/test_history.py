@@ -11,6 +11,7 @@ import pytest
 from guards.core.history import Event, EventsDropped, MachineChanged, MachineState, StepStarted
 from guards.kube.access import WORKFLOW
 from guards.output import event_log
+from guards.output.event_log import EventLog
 from guards.output.journal import Journal
 from guards.simulator.rehearsals.scenarios import NEW_VERSION, WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
@@ -108,7 +109,7 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
 def test_number_of_replaced_machines_stays_correct_when_the_event_log_overflows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setitem(event_log.SHARES_BY_EVENT_TYPE, MachineChanged.type, 0.2)
+    monkeypatch.setattr(event_log, "EventLog", lambda *_: EventLog(4_000))
     simulation = finish(rolling(), tmp_path)
     assert later(stored(simulation)).missing
     assert counts(simulation) == {3}

@@ -43,6 +43,7 @@ from workflows.live.notices.machines import (
     unhealthy_control_plane_notices,
 )
 from workflows.live.notices.quorum import lost_quorum_notices
+from workflows.live.notices.repetitions import without_repetitions
 from workflows.live.notices.retries import unfinished_revert_notices
 from workflows.live.notices.run_limits import run_limit_notices
 from workflows.live.notices.runs import (
@@ -65,6 +66,7 @@ def collect_notices(situation: Situation) -> tuple[Insight, ...]:
             notices.append(notice)
             remedies += notice.remedies
 
+    notices = without_repetitions(situation, notices)
     if any(remedy.start for remedy in remedies):
         start = _predict_start(situation)
         notices = [_with_start(situation, start, notice) for notice in notices]

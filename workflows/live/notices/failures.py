@@ -49,7 +49,8 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
     rule = _rule_to_cite(situation, failure)
 
     if failure.was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
-        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run_name} was stopped")
+        message = f"Run {failure.run_name} was stopped"
+        yield Insight(level=Level.INFO, rule=rule, what=message, ended_run=failure.run_name, is_implied_by_stop=True)
         return
 
     needs_attention = has_work_left(situation.poll) and not is_harmless
@@ -63,6 +64,7 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
         details=(f"Run {failure.run_name} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(_DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
+        ended_run=failure.run_name,
     )
 
 
@@ -178,7 +180,7 @@ def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
             Level.WARNING,
             finding,
             what=format_subject_and_cause(finding),
-            impact=f"{impact} To list the remedies:",
+            impact=impact,
             commands=(cli_command("explain", situation),),
             headline="A run cannot start while a failed machine uses up the budget",
             details=(format_subject_and_cause(finding.brief),),  # the lines about the machines give their conditions

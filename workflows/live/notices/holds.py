@@ -148,7 +148,7 @@ def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
         headline = f"A precondition holds the rollout: {wait.rule}"
         return notice_from_finding(Level.WARNING, finding, headline=headline)
 
-    headline = look_up_rule(wait.rule).headline
+    headline = finding.summary or look_up_rule(wait.rule).headline
     if wait.rule == "window":
         headline = "A hook uses up the maintenance windows"
     impact = "A run waits without a timeout."
@@ -216,7 +216,7 @@ def deadlock_notices(situation: Situation) -> Iterator[Insight]:
         level=Level.WARNING,
         rule="deadlock",
         what=f"The rollout is deadlocked: {reason}",
-        impact="Waiting does not end this. To list the remedies:",
+        impact="Waiting does not end this.",
         commands=(cli_command("explain", situation),),
         headline=f"The rollout is deadlocked{headline_suffix}",
         remedies=tuple(offered_remedies),

@@ -29,6 +29,7 @@ from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
+from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
@@ -57,7 +58,7 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
 
     held_plans = _held_plans(situation.poll)
     if held_plans and submit_remedies:
-        yield _held_rollout_notice(held_plans, submit_remedies)
+        yield _held_rollout_notice(situation, held_plans, submit_remedies)
         submit_remedies = ()  # the same run closes the replacements
     for record in known_open_replacements(situation):
         if record.removal_started_at:
@@ -68,8 +69,7 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
-    message = "A workload has broken during the rollout, and no run is active"
-    cause = describe_owed(baseline)
+    cause = f"{describe_owed(baseline)}; no run is active"
     kind, _, qualified_name = baseline.owed_names[0].partition(" ")
     namespace, _, name = qualified_name.partition("/")
     command = shlex.join(("kubectl", "-n", namespace, "describe", kind.lower(), name))
@@ -77,10 +77,9 @@ def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedie
     return Insight(
         level=Level.WARNING,
         rule="workload",
-        what=f"{message}: {cause}",
+        what=cause,
+        cause=cause,
         impact="Until they work again, no healthy machine goes, and no run succeeds.",
-        headline=message,
-        details=(cause,),
         remedies=(inspect, revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
 
@@ -90,7 +89,9 @@ def _held_plans(poll: Poll) -> list[PoolGatePlan]:
     return [pool_plan for pool_plan in plan(poll) if admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD]
 
 
-def _held_rollout_notice(held_plans: list[PoolGatePlan], submit_remedies: tuple[Remedy, ...]) -> Insight:
+def _held_rollout_notice(
+    situation: Situation, held_plans: list[PoolGatePlan], submit_remedies: tuple[Remedy, ...]
+) -> Insight:
     pool_names = join_truncated(pool_plan.pool.name for pool_plan in held_plans)
     message = f"The rollout of {pool_names} is held: no run is active"
     details = [message]
@@ -100,7 +101,14 @@ def _held_rollout_notice(held_plans: list[PoolGatePlan], submit_remedies: tuple[
             impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
             details.append(impact)
             break
-    return Insight(level=Level.WARNING, what=message, impact=impact, remedies=submit_remedies, details=tuple(details))
+    return Insight(
+        level=Level.WARNING,
+        what=message,
+        impact=impact,
+        remedies=submit_remedies,
+        details=tuple(details),
+        is_implied_by_stop=is_all_work_stopped(situation.poll, situation.request_record),
+    )
 
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
@@ -156,7 +164,14 @@ def _open_replacement_notice(
 
     if situation.mode.has_template and not needs_run_to_complete(poll, replacement):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
-        return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
+        return Insight(
+            level=Level.INFO,
+            rule="replacement",
+            what=message,
+            impact=impact,
+            details=(message,),
+            is_implied_by_stop=True,
+        )
     return _awaiting_run_notice(situation, replacement, submit_remedies)
 
 
@@ -177,10 +192,15 @@ def _awaiting_run_notice(
 ) -> Insight:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
     last_wait_sentences = _describe_last_wait(situation, replacement)
+    message = describe_replacement(replacement)
+    headline = "A replacement is still open, and no run is active"
     workload_details = []
     workload_remedies = []
     if workload_wait := _last_workload_wait(situation, replacement):
-        workload_details = split_clauses(f"At its end, {workload_wait.text}")
+        workload_details = split_clauses(workload_wait.text)
+        headline = workload_details[0]
+        message = f"{headline}, as the last run saw; {message}"
+        workload_details.append("No run is active, so that is what the last one saw")
         workload_remedies = _inspect_or_revert_remedies(situation, workload_wait)
     if has_reverted_successor(situation.poll, replacement):
         workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
@@ -194,12 +214,13 @@ def _awaiting_run_notice(
     return Insight(
         level=Level.WARNING,
         rule="replacement",
-        what=describe_replacement(replacement),
+        what=message,
         impact=" ".join(
             ("No run is active, and a run closes it only after that.", *last_wait_sentences, *skip_offer.cautions)
         ),
         commands=(*submit_commands, *skip_offer.commands),
-        headline="A replacement is still open, and no run is active",
+        cause=message,
+        headline=headline,
         details=(describe_replacement(replacement), *last_wait_sentences, *workload_details),
         remedies=(*workload_remedies, *submit_remedies, *retries, *skip_offer.remedies),
     )

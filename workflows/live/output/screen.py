@@ -11,7 +11,9 @@ from guards.core.request_record import Origin
 from guards.core.wording import join_truncated
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
-from guards.shared.messages.text import printable
+from guards.shared.messages.remedies import Purpose, Risk
+from guards.shared.messages.sentences import as_sentence
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.insight import Insight, Level
 from workflows.live.output.document import MachineStatus, RunStatus, Status
 from workflows.live.output.gate_status import GateStatus
@@ -40,9 +42,48 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     yield from _pool_table(status, width)
     yield from _machine_table(status, width, wide)
     yield from _replacement_table(status, width)
-    for notice in status.insights:
+    yield from _notices(status, width)
+
+
+def _notices(status: Status, width: int) -> Iterator[StyledLine]:
+    """Yield each notice with the commands that no earlier one has, and then once where the other remedies are."""
+    printed: set[str] = set()
+    needs_explain = False
+    for full_notice in status.insights:
+        notice = _without_alternatives(full_notice, status.explain)
+        needs_explain |= status.explain in notice.commands
+        commands = tuple(command for command in notice.commands if command != status.explain)
+        if printed.issuperset(commands):  # a part of a sequence is never left out
+            commands = ()
+            if notice.impact.endswith(":"):
+                notice = notice.model_copy(update={"impact": f"{notice.impact} see above."})
+        printed.update(commands)
         yield _BLANK_LINE
-        yield from render_notice(notice, status.looked_at, width)
+        headline, *details = split_clauses(printable(notice.what, _MAX_MESSAGE_CHARS)) or [""]
+        notice = notice.model_copy(update={"what": headline, "commands": commands})
+        yield from render_notice(notice, status.looked_at, width, () if notice.choices else details)
+    if needs_explain:
+        yield _BLANK_LINE
+        yield "To see what to do:", _PLAIN_STYLE
+        yield f"    {with_invoked_name(status.explain)}", COMMAND_STYLE
+
+
+def _without_alternatives(notice: Insight, explain_command: str) -> Insight:
+    """Return the notice with its cause in place of a text that includes advice.
+
+    A sole remedy stays if it is one step that loses nothing, such as an approval. Any others are left to `explain`.
+    """
+    if not notice.cause or notice.choices:
+        return notice
+    update: dict[str, object] = {"what": notice.cause}
+    remedies = [remedy for remedy in notice.remedies if remedy.purpose is not Purpose.EXPLAIN]
+    if len(remedies) == 1 and remedies[0].loss is Risk.NOTHING and not remedies[0].first:
+        step = remedies[0].last_step
+        instruction = as_sentence(step.text)[:-1] + (":" if step.command else ".")
+        update |= {"impact": f"{notice.impact} {instruction}".lstrip(), "commands": remedies[0].commands}
+    elif notice.remedies:
+        update["commands"] = (explain_command,)
+    return notice.model_copy(update=update)
 
 
 def _header(status: Status) -> Iterator[StyledLine]:
@@ -59,7 +100,7 @@ def _header(status: Status) -> Iterator[StyledLine]:
     yield "   ".join(title), "bold"
 
     if status.run:
-        yield _run_line(status.run, status.looked_at), "dim"
+        yield _run_line(status.run, status), "dim"
     else:
         yield "no runs found", "dim"
     if status.safeguards and status.safeguards.storage:
@@ -79,10 +120,14 @@ def _gate_label(gate: GateStatus) -> str:
     return f"gate {gate.state}"
 
 
-def _run_line(run: RunStatus, now: datetime) -> str:
+def _run_line(run: RunStatus, status: Status) -> str:
+    """Describe the latest run. Why it has ended is left to a notice, if there is one."""
+    now = status.looked_at
     if run.exit is not None:
         ago = format_rough_duration(now - (run.ended_at or now))
-        return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
+        line = f"run {run.name} ended {ago} ago with exit code {run.exit}"
+        is_explained = any(notice.ended_run == run.name for notice in status.insights)
+        return line if is_explained else f"{line}: {run.gist}"
 
     age = format_rough_duration(now - run.created_at)
     line = f"run {run.name}: {describe_activity(run)}, started by {describe_initiator(run)} {age} ago"
@@ -201,8 +246,10 @@ def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]
     return [(line, style) for line in lines]
 
 
-def render_notice(notice: Insight, now: datetime | None, width: int) -> Iterator[StyledLine]:
-    """Yield a notice's message, impact, choices and commands. With `now`, the message says how long it has lasted."""
+def render_notice(
+    notice: Insight, now: datetime | None, width: int, details: Sequence[str] = ()
+) -> Iterator[StyledLine]:
+    """Yield a notice's message, details, impact, choices and commands. With `now`, it says how long it has lasted."""
     mark, style = LEVEL_MARKS[notice.level]
     message = printable(notice.cause if notice.choices else notice.what, _MAX_MESSAGE_CHARS)
     if notice.since and now:
@@ -211,7 +258,8 @@ def render_notice(notice: Insight, now: datetime | None, width: int) -> Iterator
         message += f" [{notice.rule}]"
 
     yield from _styled(wrap_text(f"{mark} {message}", width), style)
-    yield from _styled(wrap_text(f"  {notice.impact}", width))
+    for line in (*map(as_sentence, details), notice.impact):
+        yield from _styled(wrap_text(f"  {line}", width))
     for choice in notice.choices:
         yield from _styled(wrap_text(f"  - {printable(choice, _MAX_MESSAGE_CHARS)}", width, " " * 4))
     for command in notice.commands:

@@ -92,7 +92,7 @@ def _wait_key(poll: Poll) -> str:
 
 def describe_owed(baseline: ClusterBaseline) -> str:
     """Name what the RolloutPermit records as broken, for when no current survey says why."""
-    return f"at the last survey, these workloads no longer worked: {join_truncated(baseline.owed_names)}"
+    return f"{join_truncated(baseline.owed_names)} no longer worked at the last survey of the workloads"
 
 
 def skip_cluster_remedy(poll: Poll) -> Remedy:

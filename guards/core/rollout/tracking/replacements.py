@@ -10,6 +10,7 @@ from datetime import timedelta
 from itertools import pairwise
 
 from guards.core.gate.conditions.replacement_times import median_seconds
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import ReplacementDurations
 from guards.core.model import Machine, Pool, Ready
@@ -40,8 +41,12 @@ def _note_initial_state(poll: Poll) -> RunState:
             continue  # it may have become Ready long ago
         if machine.ready_status is not Ready.TRUE and may_be_starting(machine, poll):
             starting_uids.add(machine.uid)
+    records = gate_of(poll.snapshot).records
     return replace(
-        poll.run_state, initial_replicas_by_pool=replicas_by_pool, initially_starting_uids=frozenset(starting_uids)
+        poll.run_state,
+        initial_replicas_by_pool=replicas_by_pool,
+        initially_starting_uids=frozenset(starting_uids),
+        has_inherited_work=bool(records.replacements or records.cluster_baseline),
     )
 
 

@@ -63,7 +63,7 @@ def test_a_stalled_run_is_named_first_and_then_the_problem_that_is_news():
     record = RequestRecord(notified_at_by_topic={f"{HELD_TOPIC} down w-1": NOON})
     text = stalled_run_notice(polled(seen_with(down("w-1"), down("w-2"))), [run], LeaseState(), record).findings[0].text
     assert text.startswith("run active has not begun")
-    assert text.endswith("Machine w-2 is unavailable, Machine w-1 is unavailable")
+    assert text.endswith("Machine w-2 is unavailable; Machine w-1 is unavailable")
 
 
 def test_a_refusal_of_a_healthy_cluster_is_a_cause():

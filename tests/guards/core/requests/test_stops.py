@@ -197,6 +197,6 @@ def test_a_spec_that_its_controller_has_not_seen_may_be_work(reasons, is_all_sto
 def test_a_stopped_control_plane_is_named_with_the_pools_that_wait_for_it():
     record = without_stop(with_stop(recorded(), NOON, seen()), seen(), WORKERS)
     assert describe_stop(polled(), record) == (
-        "the rollout of TalosControlPlane homelab-cp was stopped at 2026-01-01 12:00 UTC, "
-        "and MachineDeployment homelab-workers must wait for the control plane"
+        "the rollout of TalosControlPlane homelab-cp was stopped at 2026-01-01 12:00 UTC; "
+        "MachineDeployment homelab-workers must wait for the control plane"
     )

@@ -186,3 +186,17 @@ def test_workflow_stays_within_argos_size_limit_after_fifty_retries_or_suspensio
     nodes = json.dumps([*earlier, *final]).encode()
     assert len(nodes) > 2 * 1024**2
     assert len(b64encode(gzip.compress(nodes))) < 0.85 * 1024**2
+
+
+def test_no_event_is_dropped_while_all_fit() -> None:
+    holds: list[Event] = [FindingReported(NOON, "quorum", "cp-2 is held: " + "x" * 200)] * 100
+    assert read(written(holds)) == holds
+
+
+def test_repeated_holds_do_not_displace_what_the_run_did() -> None:
+    holds = [FindingReported(NOON, "quorum", "cp-2 is held: " + "x" * 200)] * 100
+    actions = [FindingReported(NOON, "freed-host", "rebooted", rebooted=f"w-{number}") for number in range(4)]
+    actions.append(FindingReported(NOON, "act", "deleted w-9"))
+    kept = read(written([event for action in actions for event in (*holds, action)]))
+    assert [event for event in kept if event in actions] == actions
+    assert len(kept) < len(holds)

@@ -217,18 +217,18 @@ def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Pat
 
 def test_status_refers_to_explain_for_the_remedies_of_a_refusal(lab: Enforced) -> None:
     lost_host(lab)
-    notice = next(each for each in lab.cli("status").stdout.split("\n\n") if "[budget-left]" in each)
-    assert "next:" not in notice
-    assert notice.splitlines()[-1].strip() == "capi-rollout explain --cluster homelab"
+    text = lab.cli("status").stdout
+    assert ("[budget-left]" in text, "next:" in text, text.count("capi-rollout explain")) == (True, False, 1)
+    assert text.splitlines()[-1].strip() == "capi-rollout explain --cluster homelab"
 
 
 def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_gate(lab: Enforced) -> None:
     after_one_machine(lab, canary=SOAK)
-    assert "gate skip" in lab.cli("status").stdout
+    assert "gate skip" in lab.cli("status", "-o", "json").stdout
     for name in (f"{CP}-1", f"{CP}-2"):
         faults.cut_power(lab.person, name)
     lab.person.advance(120)
-    assert "gate skip" not in lab.cli("status").stdout
+    assert "gate skip" not in lab.cli("status", "-o", "json").stdout
     assert "etcd has probably lost quorum" in lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").stderr
     assert "gate close --cluster homelab" in lab.cli("explain").stdout
 

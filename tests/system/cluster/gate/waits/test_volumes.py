@@ -53,8 +53,8 @@ def test_a_local_volume_holds_its_machine_and_the_commands_agree(new_lab: NewLab
         run = lab.submit("workers")
         lab.reported(run, waiver)
         opening = ("gate", "open", "--machine", machine, "--reason", "test", "--dry-run")
-        cause = f"claim {lab.namespace}/data is on a disk"  # `gate open` lists what it overrides, without remedies
-        for command, expected in ((("status",), waiver), (("explain",), waiver), (opening, cause)):
+        cause = f"claim {lab.namespace}/data is on a disk"  # `status` and `gate open` list no remedies
+        for command, expected in ((("status",), cause), (("explain",), waiver), (opening, cause)):
             done = lab.management.workflows(*command, "--site", str(lab.site))
             assert expected in " ".join((done.stdout + done.stderr).split()), command
         assert (lab.seen.grants, run.phase) == ([], "Running")
