@@ -294,7 +294,8 @@ last-run:
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
 stopped:
-  means: A person has stopped, terminated or deleted a run. Each pool stays held until it gets a new spec, or a person's run for it passes preflight.
+  means: A person has stopped the rollout, or has terminated or deleted a run. Each pool stays held until a person's run for it passes preflight.
+    [Without `stopUntilSubmit`](design/decisions.md#without-stopuntilsubmit), a new spec also ends its stop.
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:

@@ -1,4 +1,4 @@
-"""Tests against a real Argo Server of the UI behavior that docs/how-it-works.md and docs/stop-and-override.md describe.
+"""Tests against a real Argo Server of the UI behavior that docs/how-it-works.md and docs/design/decisions.md describe.
 
 No machines are needed: where a run must succeed or keep running, its preflight is replaced by a line of Python.
 """
