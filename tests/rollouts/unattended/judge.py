@@ -136,7 +136,8 @@ class RequestJudge:
             self._grants += 1
             self._waits_since, self.last_change = None, site.seconds
             name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
-            follows_commit = bool(allowed) and self.has_new_commit and site.has_trigger
+            is_own_control_plane = name == "cp" and name in allowed  # its newest spec is followed without a trigger too
+            follows_commit = bool(allowed) and self.has_new_commit and (site.has_trigger or is_own_control_plane)
             # A commit during a run may replace that run's own successor if it cannot boot, but no working machine.
             unbootable = {machine.name for machine in site.machines() if machine.template in site.unbootable}
             is_fix = name in allowed and bool(grant.machines) and set(grant.machines) <= unbootable
