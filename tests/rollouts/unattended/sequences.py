@@ -343,4 +343,5 @@ class Sequence:
 
     @event
     def resubmit(self):
-        self.site.resubmit(self.pick(self.site.runs))
+        if self.site.runs:  # there is none at first without a trigger
+            self.site.resubmit(self.pick(self.site.runs))
