@@ -11,8 +11,8 @@ from guards.core.request_record import Origin
 from guards.core.wording import join_truncated
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import Purpose, Risk
-from guards.shared.messages.sentences import as_sentence
+from guards.shared.messages.remedies import Purpose, Remedy, Risk
+from guards.shared.messages.sentences import as_sentence, group_instructions, revert_introduction
 from guards.shared.messages.text import printable, split_clauses
 from workflows.live.insight import Insight, Level
 from workflows.live.output.document import MachineStatus, RunStatus, Status
@@ -71,19 +71,26 @@ def _notices(status: Status, width: int) -> Iterator[StyledLine]:
 def _without_alternatives(notice: Insight, explain_command: str) -> Insight:
     """Return the notice with its cause in place of a text that includes advice.
 
-    A sole remedy stays if it is one step that loses nothing, such as an approval. Any others are left to `explain`.
+    A sole remedy stays if it is one step that loses nothing, such as an approval, or if it finishes a revert, for which
+    the plain run of another notice must not be mistaken. Any others are left to `explain`.
     """
     if not notice.cause or notice.choices:
         return notice
     update: dict[str, object] = {"what": notice.cause}
     remedies = [remedy for remedy in notice.remedies if remedy.purpose is not Purpose.EXPLAIN]
-    if len(remedies) == 1 and remedies[0].loss is Risk.NOTHING and not remedies[0].first:
-        step = remedies[0].last_step
-        instruction = as_sentence(step.text)[:-1] + (":" if step.command else ".")
-        update |= {"impact": f"{notice.impact} {instruction}".lstrip(), "commands": remedies[0].commands}
+    sole = remedies[0] if len(remedies) == 1 else None
+    if sole and (sole.finishes_a_revert or (sole.loss is Risk.NOTHING and not sole.first)):
+        update |= {"impact": f"{notice.impact} {_instruction(sole)}".lstrip(), "commands": sole.commands}
     elif notice.remedies:
         update["commands"] = (explain_command,)
     return notice.model_copy(update=update)
+
+
+def _instruction(remedy: Remedy) -> str:
+    text = "; ".join(text for text, _ in group_instructions(remedy))
+    if remedy.finishes_a_revert:
+        text = f"{revert_introduction(remedy)}, {text}"
+    return as_sentence(text)[:-1] + (":" if remedy.commands else ".")
 
 
 def _header(status: Status) -> Iterator[StyledLine]:
