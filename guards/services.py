@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from guards.core.heartbeats import Heartbeats
+from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.kube.api.client import Client
+from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Notify, Parameters
 from guards.probes.context import ProbeTools
@@ -67,13 +69,13 @@ def build_probe_tools(parameters: Parameters, client: Client, stop: threading.Ev
     return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
 
 
-def build_backstop_services(parameters: BackstopParameters) -> "BackstopServices":
-    """Return what the backstop needs besides the API server: receivers, credentials' expiry dates and a URL to ping."""
+def build_backstop_services(parameters: BackstopParameters, clock: Clock) -> "BackstopServices":
+    """Return what the backstop needs besides the API server: receivers, expiry dates, workloads and a URL to ping."""
     from guards.runner.backstop import BackstopServices
     from guards.runner.backstop.expiries import find_expiring_credentials
 
     find_expiries = partial(find_expiring_credentials, Path(TALOS_FOLDER), Path(SECRETS_FOLDER))
-    services = BackstopServices(build_receiver, find_expiries)
+    services = BackstopServices(build_receiver, find_expiries, read_workloads=partial(_read_workloads_once, clock))
     if secret := parameters.ping_secret:
         url = SecretUrl(
             service_name="the service",
@@ -83,6 +85,14 @@ def build_backstop_services(parameters: BackstopParameters) -> "BackstopServices
         )
         return replace(services, ping=url.ping)
     return services
+
+
+def _read_workloads_once(clock: Clock, parameters: Parameters, queries: WorkloadQueries) -> WorkloadReadings:
+    from guards.checks.credentials import mounted_secret_reader
+    from guards.workloads.monitor import WorkloadMonitor, make_session_factory
+
+    sessions = make_session_factory(parameters, mounted_secret_reader(Path(SECRETS_FOLDER)))
+    return WorkloadMonitor(sessions, parameters, clock).read_once(queries)
 
 
 def build_receiver(parameters: Parameters) -> Receiver | None:

@@ -74,7 +74,7 @@ def _run_subcommand(command: Command, client: Client, journal: Journal, stop: th
         case BackstopParameters():
             from guards.runner.backstop import run_backstop
 
-            result = run_backstop(client, clock, journal, parameters, build_backstop_services(parameters))
+            result = run_backstop(client, clock, journal, parameters, build_backstop_services(parameters, clock))
         case RoundParameters():
             result = run_round(client, clock, journal, parameters)
         case SubmitParameters():

@@ -4,8 +4,8 @@
 # Enforce mode
 approval:
   means: The run is suspended until a person approves the new spec.
-  do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`, and
-    [revert the commit](a-failed-rollout.md#if-you-revert-instead).
+  do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`,
+    [revert the commit](a-failed-rollout.md#if-you-revert-instead), and run `capi-rollout submit`.
 back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
@@ -73,8 +73,8 @@ manual-delete:
   do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy, have one
     leader, and are a majority. No check or hook protects the data on its disks.**
 new-run:
-  means: This run may not permit the next removal, for example because a pool's template has changed. It exits with code 3, or with 1 if
-    Argo has ended its Workflow.
+  means: This run may not permit the next removal, for example because a pool's template has changed or a retry is queued. It exits with code 3, or
+    with 1 if Argo has ended its Workflow.
   do: Run the printed `submit` command, unless another run is already queued.
 next:
   means: The named machine is the next to be removed.

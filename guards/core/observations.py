@@ -206,6 +206,14 @@ def _has_returned(earlier: MachineSpec, current: MachineSpec) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class QueuedRun:
+    """A run that a person has submitted, and that waits for the active one."""
+
+    name: str
+    retried_names: tuple[str, ...] = ()  # the successors that it names with `--machine`, unless it is a repair run
+
+
+@dataclass(frozen=True, slots=True)
 class WorkflowState:
     """The state read from the run's own Argo Workflow, and from its request."""
 
@@ -214,6 +222,8 @@ class WorkflowState:
     is_suspended: bool = False  # as by `argo suspend`; this field and the next are reread during a step
     is_stopping: bool = False  # the run is to finish the current machine, and take no other
     earlier_stop: Stop = Stop()  # the one that binds this run; empty for a person's ordinary run and for a repair run
+    recorded_stop: Stop = Stop()  # the one in the Lease, whether or not it binds this run; only advice reads it
+    queued_runs: tuple[QueuedRun, ...] = ()  # read only while the run may have to make way for one
     holds_semaphore: bool = False  # it has a place in the `maxConcurrentClusters` semaphore
     rounds_status: RoundsStatus = field(default_factory=RoundsStatus)
     """The state of the rounds, including the hooks' results.

@@ -10,7 +10,7 @@ from dataclasses import replace
 from guards.core.freed import FreedHost, HostStage
 from guards.core.replacements import Replacement
 from guards.core.rounds import Preparation
-from guards.core.verdict import Result
+from guards.core.verdict import Result, Wait
 from guards.parameters import Parameters, Scope
 from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.messages.remedies import Remedy
@@ -68,6 +68,12 @@ def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> lis
         "and nothing undoes their work while it stays"
         for machine, preparation in preparations.items()
     ]
+
+
+def describe_broken_workloads(replacements: Iterable[Replacement], broken: Mapping[str, Wait]) -> list[str]:
+    """Name the workloads that did not work at a run's last comparison. `broken` has them by successor."""
+    names = [record.successor_name for record in replacements if record.successor_name in broken]
+    return [f"since {name} has joined, {broken[name].text}" for name in names]
 
 
 def with_unfinished_steps(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:

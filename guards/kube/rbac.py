@@ -73,7 +73,10 @@ _WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "pa
 _GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
 _GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), resource_names=(WORKFLOW_TEMPLATE,))
 
-RUN_RULES = (RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")), _GET_WORKFLOWS)
+RUN_RULES = (
+    RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")),
+    RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list")),  # a run lists those that are queued behind it
+)
 POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
 """For finding out why the pod of a hook or a trial cannot start."""
 DRILL_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, *POD_EVENT_RULES)  # for a drill's own pods

@@ -111,6 +111,7 @@ class _Phases:
             observer.rate_limiter.reset()
         if self._gatekeeper is not None:
             poll = self._gatekeeper.with_workflow_state(poll)
+            poll = self._gatekeeper.workflow_reader.with_queued_runs(poll)
         return poll
 
     def needs_fresh_preconditions(self, poll: Poll) -> bool:

@@ -5,10 +5,12 @@ An operator can suspend or stop a Workflow while the step's pod keeps running, s
 
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from guards.core.gate import commands
+from guards.core.observations import QueuedRun
 from guards.core.poll import Poll
+from guards.core.rollout.rules.stopping import may_make_way
 from guards.core.rounds import WORKFLOW_FULL_KEY, RoundsStatus
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -16,6 +18,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.backstop import has_failed_for_size
 from guards.kube.argo.hooks import describe_unscheduled_hook, is_failed_hook
 from guards.kube.argo.nodes import nodes_by_id
+from guards.kube.argo.queued_runs import list_queued_runs
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import (
     FINISH_CHECK_INTERVAL,
@@ -32,6 +35,8 @@ from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
 from guards.shared.messages.remedies import new_run_remedy
 
+_QUEUE_READ_INTERVAL = timedelta(seconds=15)
+
 
 @dataclass
 class OwnWorkflowReader:
@@ -43,6 +48,7 @@ class OwnWorkflowReader:
     """Whether the last successful `with_workflow_state` found that Argo no longer runs this step."""
     _last_read: Object = field(default_factory=dict)
     _checked_at: datetime | None = None
+    _queue_read_at: datetime | None = None
 
     def end_if_finished(self, poll: Poll, verdict: Verdict) -> Verdict:
         """Return the verdict, changed to end the step if Argo has finished the Workflow without ending this pod."""
@@ -74,6 +80,25 @@ class OwnWorkflowReader:
         if state == poll.run_state.workflow:
             return poll  # a new Poll would lose the results that are cached for this one
         return replace(poll, run_state=replace(poll.run_state, workflow=state))
+
+    @property
+    def was_asked_to_stop(self) -> bool:
+        """Whether the latest read, for whatever purpose, has found the run asked to stop after its machine."""
+        return bool(self._last_read) and stops_after_machine(self._last_read)
+
+    def with_queued_runs(self, poll: Poll) -> Poll:
+        """Return the poll with the runs that people have queued, if this run may have to make way for one."""
+        queued_runs: tuple[QueuedRun, ...] = ()
+        if may_make_way(poll):
+            is_recent = self._queue_read_at is not None and poll.now - self._queue_read_at < _QUEUE_READ_INTERVAL
+            if is_recent and not poll.run_state.workflow.queued_runs:
+                return poll
+            self._queue_read_at = poll.now
+            with suppress(KubeError):  # the Role of an earlier release may not list Workflows, so the run goes on
+                queued_runs = list_queued_runs(self.cluster, poll.parameters)
+        if queued_runs == poll.run_state.workflow.queued_runs:
+            return poll
+        return poll.with_run_state(workflow=replace(poll.run_state.workflow, queued_runs=queued_runs))
 
     def require_running(self) -> None:
         """Raise PermitWithheld unless Argo still runs this step. A pod can outlive its step."""

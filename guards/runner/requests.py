@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.explain.other_runs import findings_with_start
+from guards.core.explain.stopped_pools import pools_held_by_stop
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -189,7 +190,8 @@ def _try_poll(cluster: ManagementCluster, clock: Clock, parameters: Parameters) 
 def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, lease_state: LeaseState) -> Result:
     """Return the result that ends a run, with its advice to start another saying whether one starts anyway."""
     advises_a_run = any(remedy.start for remedy in collect_remedies(result.causes))
-    if not advises_a_run or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
+    knows_start = advises_a_run and poll.parameters.automatic_runs is not AutomaticRuns.UNKNOWN
+    if not result.causes or result.exit is Exit.DONE or not (knows_start or pools_held_by_stop(poll)):
         return result
     try:
         record = read_request_record(cluster, poll.parameters)

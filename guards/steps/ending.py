@@ -12,6 +12,7 @@ from guards.core.requests.notices import end_of_run_notice
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
+    describe_broken_workloads,
     describe_unfinished_steps,
     describe_unused_preparations,
     with_unfinished_steps,
@@ -90,7 +91,9 @@ def _notify(environment: Environment, parameters: Parameters, result: Result, le
     # The backstop, a periodic job, reminds the operator of a failed run. Recording the delivery delays that.
     # After a lost pod or a crash, this notification has no command to offer, so the reminder must come at once.
     if has_failed and _offers_a_command(result) and not delivery_problem:
-        record_failure_notified(cluster, clock, parameters, end_of_run_notice(poll, lease_state or LeaseState()))
+        record_failure_notified(
+            cluster, clock, parameters, end_of_run_notice(poll, lease_state or LeaseState(), result)
+        )
     return delivery_problem
 
 
@@ -119,6 +122,7 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, resu
     preparations = run_state.preparations if run_state else {}
 
     unfinished_steps = describe_unfinished_steps(parameters, replacements, freed_hosts)
+    unfinished_steps += describe_broken_workloads(replacements, run_state.broken_workloads if run_state else {})
     for replacement in replacements:
         if not replacement.removal_started_at:
             unfinished_steps.append(f"{replacement.name} had a permit, and may have left")

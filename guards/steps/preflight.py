@@ -46,7 +46,7 @@ from guards.steps.startup import (
     log_step_header,
     new_poller,
     peek_lease,
-    read_earlier_stop,
+    read_stops,
     read_workflow_state,
 )
 
@@ -84,8 +84,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             is_request_recorded = True
             if early_result := _record_request(environment, poller, poll, lease_state):
                 return early_result
-            stop = read_earlier_stop(environment, parameters, poller)
-            run_state = replace(poll.run_state, workflow=replace(workflow_state, earlier_stop=stop))
+            run_state = replace(poll.run_state, workflow=read_stops(environment, parameters, poller, workflow_state))
             poll = replace(poll, run_state=run_state)
 
         result = _decide(environment, poller, poll, lease_state, lease_holder)

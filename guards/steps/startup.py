@@ -11,8 +11,8 @@ from functools import partial
 
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
-from guards.core.observations import Stop, WorkflowState
-from guards.core.requests.stops import stop_binding
+from guards.core.observations import WorkflowState
+from guards.core.requests.stops import with_stops
 from guards.core.verdict import Result
 from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
 from guards.kube.api.permissions import (
@@ -154,12 +154,12 @@ def peek_lease(environment: Environment, parameters: Parameters, poller: Poller)
     )
 
 
-def read_earlier_stop(environment: Environment, parameters: Parameters, poller: Poller) -> Stop:
-    """Return the stop that binds this run, whose request must be recorded by now."""
+def read_stops(environment: Environment, parameters: Parameters, poller: Poller, state: WorkflowState) -> WorkflowState:
+    """Return `state` with the stops in the Lease, where this run's request must be recorded by now."""
     if not grants_permits(parameters):
-        return Stop()
+        return state
     record = poller.call_with_retries(lambda: read_request_record(environment.cluster, parameters))
-    return stop_binding(record, parameters)
+    return with_stops(state, record, parameters)
 
 
 def read_workflow_state(
@@ -177,14 +177,14 @@ def read_workflow_state(
     name = parameters.workflow_name
     workflow = poller.call_with_retries(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
-    return WorkflowState(
-        earlier_stop=read_earlier_stop(environment, parameters, poller) if uses_lease else Stop(),
+    state = WorkflowState(
         granted_approval_ids=read_given_approvals(workflow),
         can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),
         holds_semaphore=bool(find_queue_nodes(nodes.values())),
         rounds_status=read_rounds_state(workflow, nodes),
     )
+    return read_stops(environment, parameters, poller, state) if uses_lease else state
 
 
 def stored_result(

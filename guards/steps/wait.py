@@ -15,7 +15,7 @@ from guards.steps.startup import (
     new_notifier,
     new_poller,
     peek_lease,
-    read_earlier_stop,
+    read_stops,
     stored_result,
 )
 
@@ -42,7 +42,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     scope = Scope(lease_state.saved_by_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit_lease_state(lease_state)
-    session.workflow_state = WorkflowState(earlier_stop=read_earlier_stop(environment, parameters, poller))
+    session.workflow_state = read_stops(environment, parameters, poller, WorkflowState())
     if under_way:
         poller.call_with_retries(session.reacquire)
     return WaitLoop(poller, first_snapshot, session, new_notifier(environment, session)).run()

@@ -87,6 +87,11 @@ class WorkloadMonitor:
     def readings(self) -> WorkloadReadings:
         return WorkloadReadings(self._baselines.copy(), self._comparisons.copy(), self._surveyor.reading)
 
+    def read_once(self, queries: WorkloadQueries) -> WorkloadReadings:
+        self.ask(queries)
+        self.refresh()
+        return self.readings()
+
     def start(self, stop: threading.Event) -> None:
         """Start the background threads, which run until `stop` is set. A survey can take minutes, so it has its own."""
 

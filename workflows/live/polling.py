@@ -24,7 +24,7 @@ from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
-from guards.core.requests.stops import stop_binding
+from guards.core.requests.stops import with_stops
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
@@ -88,12 +88,12 @@ class SituationReader:
         gaps = self._gap_reader.find_gaps(snapshot) if is_gate_active(snapshot) else ()
         snapshot = mark_ungated_pools(snapshot, gaps)
         snapshot = self.with_heartbeats(snapshot)
-        poll = self._reconstruct_poll(snapshot, lease_state, holder, run)
 
         if run and run.is_active:
             request_record = self._request_record
         else:
             request_record = self.request_record_with_outcome(lease_state, holder, snapshot)
+        poll = self._reconstruct_poll(snapshot, lease_state, holder, run, request_record)
 
         return Situation(
             poll=poll,
@@ -111,7 +111,12 @@ class SituationReader:
         )
 
     def _reconstruct_poll(
-        self, snapshot: Snapshot, lease_state: LeaseState, holder: LeaseHolder | None, run: Run | None
+        self,
+        snapshot: Snapshot,
+        lease_state: LeaseState,
+        holder: LeaseHolder | None,
+        run: Run | None,
+        request_record: RequestRecord,
     ) -> Poll:
         """Return the poll as the active run, or else the next one, would see it. Keep its state for the next poll."""
         parameters = self._effective_parameters(run)
@@ -120,8 +125,7 @@ class SituationReader:
         run_state = _with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = _with_pinned_templates(run_state, snapshot, lease_state, run)
         run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
-        stop = stop_binding(self._request_record, run_parameters)
-        run_state = replace(run_state, workflow=replace(run_state.workflow, earlier_stop=stop))
+        run_state = replace(run_state, workflow=with_stops(run_state.workflow, request_record, run_parameters))
         run_state_with_timers = _with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)

@@ -1,5 +1,6 @@
 """The `submit` command: submit a run and wait for its result.
 
 Start with `workflow`, which the Python API uses too. It reaches Argo through a `backend`: the Kubernetes API or
-`argo_server`. `fleet` is `submit --all`, and `limits` warns if a run will probably not finish.
+`argo_server`. `fleet` is `submit --all`, and `preview` warns if a run will probably not finish, or, with
+`stop_notice`, if it ends a stop.
 """

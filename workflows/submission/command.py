@@ -146,7 +146,7 @@ def _submit(
     """Submit a run, and keep its connection open until the block ends."""
     from workflows.submission import workflow as runs
     from workflows.submission.backend import select_argo_server
-    from workflows.submission.limits import forecast_run_limits
+    from workflows.submission.preview import describe_new_run
 
     print_warnings(target.flag_warnings)
     body = runs.build_submission(target)
@@ -164,9 +164,10 @@ def _submit(
             yield _Submission(target, workflow, server)
     else:
         with options.connect() as client:
+            notes = describe_new_run(client, target)  # first, because the run's preflight soon ends the stop
             workflow = _create_workflow(client, target, body, dry_run)
-            for finding in forecast_run_limits(client, target):
-                print_message(f"warning: {finding}")
+            for note in notes:
+                print_message(note)
             yield _Submission(target, workflow, client, progress_client=client if watch else None)
 
 

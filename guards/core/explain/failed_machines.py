@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.explain.manual_repairs import manual_delete_remedy, sibling_machines
 from guards.core.explain.new_machines import is_starting
+from guards.core.explain.stopped_pools import stop_outlasts_commit
 from guards.core.gate import commands
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_down, never_had_a_node
@@ -93,7 +94,8 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
         step = Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}")
-        if pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not poll.parameters.repair:
+        is_triggered = pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not stop_outlasts_commit(poll)
+        if is_triggered and not poll.parameters.repair:
             yield replace(new_run_remedy("", step), start=Start.AUTOMATIC)
         else:
             yield new_run_remedy(submit_command, step)

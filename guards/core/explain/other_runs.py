@@ -8,6 +8,7 @@ the advice always agrees with the gate.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from guards.core.explain.stopped_pools import stop_outlasts_commit, with_stop_warnings
 from guards.core.gate import commands
 from guards.core.gate.machines.accounting import count_worst_case_down
 from guards.core.gate.machines.health import never_had_a_node
@@ -15,7 +16,7 @@ from guards.core.gate.machines.removals import Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
-from guards.core.observations import Stop
+from guards.core.observations import Stop, machine_spec
 from guards.core.poll import (
     Poll,
     is_available,
@@ -33,7 +34,11 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
-    workflow = replace(poll.run_state.workflow, is_stopping=False, earlier_stop=Stop())
+    workflow = replace(poll.run_state.workflow, is_stopping=False, earlier_stop=Stop(), queued_runs=())
+    if poll.run_state.workflow.is_stopping:
+        specs = {pool.reference: machine_spec(poll.snapshot, pool) for pool in poll.snapshot.pools}
+        stop = Stop(scopes=SCOPES) if poll.parameters.stop_until_submit else Stop(specs)
+        workflow = replace(workflow, recorded_stop=stop)  # it is newer than this step's copy of the record
     # Forget what belongs to the current run. In a read-only state, the gate computes no waits of its own.
     run_state = replace(
         poll.run_state,
@@ -79,12 +84,12 @@ def stop_run_step(poll: Poll) -> Step:
 
 
 def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
-    """Return the remedies for a finding of this rule, with each ordinary run saying whether it starts by itself.
+    """Return the remedies for a finding of this rule, with each ordinary run saying how it starts and what it ends.
 
     `start` comes from `predict_start`, and holds for the present specs. It is unknown while a run is active.
     """
     worded = []
-    for remedy in remedies:
+    for remedy in with_stop_warnings(poll, remedies):
         # A stop, a failure or a refusal is never continued, so only a commit can lead to a run after such a fix.
         follows_a_fix = bool(remedy.first) or look_up_rule(rule).needs_spec_change
         if remedy.start is None or not remedy.command or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
@@ -94,7 +99,8 @@ def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[
         elif start is Start.AUTOMATIC:  # the fix may change the specs
             worded.append(replace(remedy, start=Start.UNKNOWN))
         else:
-            worded.append(replace(remedy, start=Start.BY_COMMIT if poll.has_trigger else Start.MANUAL))
+            starts_by_commit = poll.has_trigger and not stop_outlasts_commit(poll, remedy)
+            worded.append(replace(remedy, start=Start.BY_COMMIT if starts_by_commit else Start.MANUAL))
     return tuple(worded)
 
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.explain.new_machines import is_starting
 from guards.core.explain.skipping import is_only_data_safeguard
+from guards.core.explain.stopped_pools import successor_note
 from guards.core.gate import commands
 from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.machines.accounting import scale_down_needs_permit
@@ -153,6 +154,8 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     last_copy_names = simulated_poll.parameters.repair_machines
     gets_successor = count_surplus(poll, scaled_pool) <= 0
     goal = _describe_goal(poll, attempt, last_copy_names, gets_successor=gets_successor)
+    if gets_successor and not attempt.changes_template:
+        goal += successor_note(poll, attempt.pool)
     submit_command = commands.submit_named_machines(simulated_poll)
     instructions = list(_instructions_before_the_run(poll, attempt, last_copy_names))
     if_clause = _describe_condition(poll, attempt, last_copy_names)

@@ -22,6 +22,7 @@ from typing import NamedTuple
 from guards.core.explain.manual_repairs import sibling_machines
 from guards.core.explain.new_machines import was_seen_ready
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step
+from guards.core.explain.stopped_pools import successor_note
 from guards.core.gate import commands
 from guards.core.gate.conditions.removal_checks import describe_other_outages
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
@@ -35,6 +36,7 @@ from guards.core.gate.machines.versions import could_join_now, find_blocking_ske
 from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
 from guards.core.gate.replacements.hooks import configured_hooks, find_successor
 from guards.core.gate.replacements.records import completion_waits, open_replacements, retried_records
+from guards.core.gate.replacements.running_hooks import is_in_hook_stage
 from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -257,19 +259,21 @@ def _shutdown_step(poll: Poll, successor: Machine) -> Step:
 def _retry_as_remedy(
     poll: Poll, record: Replacement, successor: Machine, preparation: _RetryPreparation, *, active: bool
 ) -> Remedy:
-    """Return the remedy that prepares the retry, stops any active run, and submits the retry.
+    """Return the remedy that prepares the retry, and submits it.
 
     For example: "if the spec of w-4 is at fault, make w-4 go first", and then "start a run that replaces w-4".
     """
     steps = list(preparation.steps)
-    if active:
+    # Any other run makes way for the retry. A stop would hold the rest of the rollout afterwards.
+    if active and (is_in_hook_stage(poll) or poll.run_state.workflow.is_suspended):
         steps.append(stop_run_step(poll))
-    elif preparation.needs_commit:
-        steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
 
     # A successor that is taken down can fail even the checks that it has already passed.
     defers_checks = preparation.needs_shutdown or not record.awaits_only_workloads
     submit = _submit_step(poll, successor, defers_checks=defers_checks)
+    pool = find_record_pool(poll, record)
+    if pool and not preparation.needs_commit and not is_reverted(poll, pool, successor):
+        submit = replace(submit, text=submit.text + successor_note(poll, pool))
 
     if _storage_verifies_copies(poll, record):
         condition = f"if the spec of {successor.name} is at fault"

@@ -91,6 +91,14 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
     return " ".join(flags)
 
 
+def scope_of_ordinary_run(command: str) -> Scope | None:
+    """Return the scope of a `submit` command from this module. None for a repair, a retry or any other command."""
+    words = command.split()
+    if words[:2] != ["capi-rollout", "submit"] or "--repair" in words or "--machine" in words:
+        return None
+    return Scope(words[words.index("--scope") + 1]) if "--scope" in words else Scope.ALL
+
+
 def kubectl(poll: Poll, arguments: str) -> str:
     """Return a kubectl command in the Cluster's namespace."""
     return f"kubectl -n {poll.snapshot.cluster.namespace} {arguments}"

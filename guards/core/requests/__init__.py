@@ -1,6 +1,6 @@
 """Decisions between runs: whether anybody has asked for a run, and what the backstop starts or announces.
 
 Read `guards.core.request_record` first. `admission` declines a repeated event, and `stops` keeps a stopped rollout
-stopped. The backstop starts runs for `lost_events` and as a `continuation`, and sends `notices` and warns of
-`expiries`. `next_start` predicts for an advised run whether it starts by itself.
+stopped. The backstop starts runs for `lost_events` and as a `continuation`, sends `notices`, with `stop_notices`
+after a stop, and warns of `expiries`. `next_start` predicts for an advised run whether it starts by itself.
 """

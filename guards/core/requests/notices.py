@@ -11,6 +11,7 @@ Beside its causes, each notice has a topic, by which repeated notices are recogn
 
 - `ENDED_TOPIC`: the last run ended early, and has reported this work itself.
 - `RECOVERED_TOPIC`: what ended the last run is over, so a new run could continue.
+- `stop_topic`: a stop holds the present specs.
 - `HELD_TOPIC`: any other work that has no run, such as a later commit.
 """
 
@@ -22,10 +23,12 @@ from typing import NamedTuple
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import findings_with_start
+from guards.core.explain.remedies import offered_repair_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import describe_owed
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.replacements.baselines import revert_commit_remedy
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.lease_state import LeaseState
@@ -42,16 +45,19 @@ from guards.core.request_record import (
 )
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.next_start import predict_start
+from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX, find_workload_problems, stop_topic, workloads_cause
 from guards.core.requests.stops import describe_stop, held_pools
+from guards.core.rollout.messages.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
-from guards.core.rollout.rules.stopping import replacements_to_finish
+from guards.core.rollout.rules.stopping import is_left_to_next_run, replacements_to_finish
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, are_all_available, is_halted
 from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.verdict import Finding
+from guards.core.undone import FINISH_MACHINE_TEXT
+from guards.core.verdict import Finding, Result, collect_remedies
 from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -67,6 +73,8 @@ _START_GRACE = timedelta(minutes=40)
 
 The value leaves room for two more passes of the backstop within an hour.
 """
+_NEXT_COMMAND_GRACE = timedelta(minutes=3)
+"""How long after a stop its operator is not paged about the machines, because a repair begins with a stop."""
 _WEEKLY_REMINDER = timedelta(days=7)
 
 _REFUSED = "refused"
@@ -119,6 +127,8 @@ def with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) 
     """Return the record after the notice has been sent."""
     ended = _cause_topics(notice.ended_causes)
     sent = {topic: at for topic, at in record.notified_at_by_topic.items() if topic not in ended}
+    if notice.topic.startswith(STOP_TOPIC_PREFIX):  # each commit has such a topic
+        sent = {topic: at for topic, at in sent.items() if not topic.startswith(STOP_TOPIC_PREFIX)}
     record = without_old_topics(replace(record, notified_at_by_topic=sent), now)
     recoveries = [f"{RECOVERED_TOPIC} {cause}" for cause in notice.ended_causes]
     for topic in (notice.topic, *_cause_topics(notice.causes), *recoveries):
@@ -200,14 +210,17 @@ def waiting_work_notice(
     The backstop sends this notice if no run is active and it starts none itself. The notice says why the rollout is
     idle and what is left. It suggests a new run only if that run would pass its preflight.
     """
-    problems = _find_machine_problems(poll)
-    if _may_start_soon(poll, record) and not problems:
+    workload_problems = find_workload_problems(poll, record)
+    problems = _find_machine_problems(poll) | workload_problems
+    is_stopped = bool(held_pools(poll, record))
+    if _may_start_soon(poll, record) and not problems and not is_stopped:
+        return None
+    if problems and record.stopped_at and abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE:
         return None
 
     next_run = _predict_next_run(poll, lease_state)
     idle_state = _describe_idle_state(poll, record, next_run)
     replacement_texts = _describe_open_replacements(poll)
-    is_stopped = bool(held_pools(poll, record))
 
     # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
     is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
@@ -216,7 +229,7 @@ def waiting_work_notice(
     if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:
         return None  # a failed read pages only after `stuckAfter`
 
-    is_whole = are_all_available(poll)
+    is_whole = are_all_available(poll) and not workload_problems
     ended_causes = _announced_causes(record) if is_whole and next_run.can_start else ()
     reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
     if problems:
@@ -226,23 +239,31 @@ def waiting_work_notice(
         reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
 
     text = "; ".join(filter(None, (reason, _summarize_work(poll, replacement_texts))))
-    remedies = _suggest_remedies(poll, next_run, is_stopped_midway=is_stopped and bool(replacement_texts))
-    if awaits_turn:
+    remedies = _suggest_remedies(poll, next_run, is_stopped=is_stopped)
+    if workload_problems:
+        remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
+    elif awaits_turn and not is_stopped:
         remedies = (commands.explain_remedy(poll),)
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
     causes = (*problems, *_refusal_causes(next_run))
     findings = findings_with_start(poll, predict_start(poll, record, lease_state), (finding, *next_run.findings))
-    return BackstopNotice(idle_state.topic, findings, is_chosen and is_whole, causes, ended_causes)
+    is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
+    return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
 
 
-def end_of_run_notice(poll: Poll | None, lease_state: LeaseState) -> BackstopNotice:
+def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result | None = None) -> BackstopNotice:
     """Return what counts as announced by a run's last notification. `poll` is None if the Cluster was unreadable."""
     if poll is None:
         return BackstopNotice(ENDED_TOPIC, ())
-    causes = [*_find_machine_problems(poll), *_refusal_causes(_predict_next_run(poll, lease_state))]
-    if is_cluster_unreachable(poll.snapshot):
-        causes.append(_UNREACHABLE_CAUSE)
-    return BackstopNotice(ENDED_TOPIC, (), causes=tuple(causes))
+    causes: list[str] = []
+    if result is None or not is_quiet_stop(poll, result):  # otherwise nobody was paged about the machines
+        causes += _find_machine_problems(poll)
+        if is_cluster_unreachable(poll.snapshot):
+            causes.append(_UNREACHABLE_CAUSE)
+    causes += _refusal_causes(_predict_next_run(poll, lease_state))
+    causes += [workloads_cause(name) for name, wait in poll.run_state.broken_workloads.items() if wait.urgent]
+    topic = stop_topic(poll.snapshot) if result and result.is_stop else ENDED_TOPIC
+    return BackstopNotice(topic, (), causes=tuple(causes))
 
 
 def _refusal_causes(next_run: _NextRun) -> list[str]:
@@ -283,12 +304,10 @@ def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) 
     if record.run_ending is Ending.HOLD and poll.snapshot.cluster.hold_annotation is None:
         return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
 
-    request = record.request
-    have_specs_changed = request is not None and not are_specs_unchanged(request, poll.snapshot)
     if stop_text := describe_stop(poll, record):
-        is_announced_by_run = record.run_ending is Ending.STOPPED and not have_specs_changed
-        return _IdleState(ENDED_TOPIC if is_announced_by_run else HELD_TOPIC, stop_text)
+        return _IdleState(stop_topic(poll.snapshot), stop_text)
     if record.run_ending in _ENDING_TEXTS:
+        have_specs_changed = record.request is not None and not are_specs_unchanged(record.request, poll.snapshot)
         is_announced_by_run = not have_specs_changed or record.run_ending is Ending.CHANGED
         topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
         return _IdleState(topic, _ENDING_TEXTS[record.run_ending])
@@ -319,14 +338,17 @@ def _summarize_work(poll: Poll, replacement_texts: list[str]) -> str:
     return "; ".join(filter(None, details))
 
 
-def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped_midway: bool) -> tuple[Remedy, ...]:
+def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped: bool) -> tuple[Remedy, ...]:
     explain_remedy = commands.explain_remedy(poll)
+    if is_stopped and (repairs := offered_repair_runs(poll)):  # an ordinary run would roll out what the stop holds
+        offered = collect_remedies(next_run.findings)
+        return (*(repair for repair in repairs if not repair.is_last_resort and repair not in offered), explain_remedy)
     if not next_run.can_start:
         return (explain_remedy,)
 
     remedies = []
-    if is_stopped_midway:
-        remedies.append(safe_remedy("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
+    if is_stopped and _describe_open_replacements(poll) and not is_left_to_next_run(poll):
+        remedies.append(safe_remedy(FINISH_MACHINE_TEXT, commands.cli(poll, "stop", "--after-machine")))
     # Do not suggest acknowledging a failure while a machine is down: the cause may be a bad commit, not a slow host.
     if are_all_available(poll) or not next_run.needs_acknowledgement:
         remedies.append(new_run_remedy(commands.submit(next_run.poll)))

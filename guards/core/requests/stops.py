@@ -5,10 +5,12 @@ that moment. Either way it also covers pools that are up to date. Those hold not
 with machines to remove keeps the workers waiting.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
-from guards.core.observations import Stop
+from guards.core.observations import Stop, WorkflowState
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, is_request_of_run, stop_of, stopped_pools, without_stop
 from guards.core.rollout.tracking.completion import is_outdated, outdated_machines_in, pending_topology_change
@@ -47,6 +49,17 @@ def is_all_work_stopped(poll: Poll, record: RequestRecord) -> bool:
     return bool(held) and not _other_pools_with_work(poll, record)
 
 
+def has_lasting_effect(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether a stop is worth showing: it holds work, or no commit has ended it.
+
+    Without `stopUntilSubmit`, a revert leaves the pools stopped that were up to date anyway. That concerns nobody.
+    """
+    stopped = stopped_pools(record, poll.snapshot)
+    if not stopped or not poll.parameters.enforce:
+        return False
+    return bool(stop_of(record).scopes or held_pools(poll, record)) or len(stopped) == len(poll.snapshot.pools)
+
+
 def describe_stop(poll: Poll, record: RequestRecord) -> str:
     """Say which pools the stop holds, and which wait for those. Return "" if it holds none."""
     held = [str(pool) for pool in held_pools(poll, record)]
@@ -66,6 +79,11 @@ def stop_binding(record: RequestRecord, parameters: Parameters) -> Stop:
         return Stop()
     is_bound = record.request.submission.origin.is_automatic or record.request.is_repair
     return stop_of(record) if is_bound else Stop()
+
+
+def with_stops(state: WorkflowState, record: RequestRecord, parameters: Parameters) -> WorkflowState:
+    """Return the state with the recorded stop, and with the one that binds the run."""
+    return replace(state, recorded_stop=stop_of(record), earlier_stop=stop_binding(record, parameters))
 
 
 def record_passed_preflight(poll: Poll, record: RequestRecord) -> RequestRecord:

@@ -5,6 +5,7 @@ from datetime import timedelta
 from guards.core.gate.machines.tracking import SUCCESSOR_POLL_INTERVAL
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import open_replacements
+from guards.core.gate.replacements.running_hooks import rounds_in_hook_stage
 from guards.core.gate.transitions import time_until_next_deadline
 from guards.core.poll import Poll, timestamp_age
 from guards.core.rollout.rules.budget import SUSTAINED_VIOLATIONS
@@ -13,7 +14,6 @@ from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.tracking.attention import time_to_next_reminder
 from guards.core.rollout.tracking.completion import ROLLOUT_COMPLETE
 from guards.core.rollout.tracking.preparations import preparation_poll_interval
-from guards.core.rollout.tracking.running_hooks import rounds_in_hook_stage
 from guards.parameters import Scope
 
 _REMEDIATION_POLL_INTERVAL = timedelta(minutes=1)

@@ -14,18 +14,22 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from guards.core.checkpoint import with_history
+from guards.core.explain.stopped_pools import with_stop_warnings
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
+from guards.core.observations import Stop, WorkflowState
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord
+from guards.core.request_record import RequestRecord, stop_of
 from guards.core.requests import notices
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
+from guards.core.requests.stop_notices import due_comparisons
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.notifications import backstop_message
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding
+from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
@@ -57,6 +61,8 @@ class BackstopServices:
     """Finds a Cluster's credentials and certificates that expire soon. A finding has the same key in every pass."""
     ping: Callable[[], str | None] = lambda: None
     """Pings the outside service, if there is one. Returns why that failed."""
+    read_workloads: Callable[[Parameters, WorkloadQueries], WorkloadReadings] = lambda *_: WorkloadReadings()
+    """Makes the comparisons once, in the workload cluster."""
 
 
 class ClusterPass:
@@ -117,8 +123,8 @@ class ClusterPass:
             yield BackstopReport("is being created or deleted")
             return
 
-        poll = build_first_poll(snapshot, lease_state, parameters)
         record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run, snapshot)
+        poll = build_first_poll(snapshot, lease_state, parameters, stop_of(record))
         has_unfinished_request = record.request is not None and record.run_ending is None
         if runs or has_unfinished_request:
             yield self._notify_if_stalled(poll, record, runs, lease_state)
@@ -132,7 +138,8 @@ class ClusterPass:
                 yield BackstopReport("a run or a stop came during this pass")
 
         for finding in self.services.find_expiring_credentials(poll):
-            notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(finding,))
+            worded = replace(finding, remedies=with_stop_warnings(poll, finding.remedies))
+            notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(worded,))
             yield self._send_if_due(poll, record, notice)
 
     def _notify_if_stalled(
@@ -161,6 +168,10 @@ class ClusterPass:
             run_name = self._start_run(poll, record, lease_state, settings)
             if run_name:
                 return BackstopReport(f"started {run_name}", is_noteworthy=True)
+
+        if comparisons := due_comparisons(poll, record):
+            readings = self.services.read_workloads(poll.parameters, WorkloadQueries(comparisons=comparisons))
+            poll = replace(poll, snapshot=replace(poll.snapshot, workload_readings=readings))
 
         cluster = poll.snapshot.cluster
         has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
@@ -225,7 +236,10 @@ class ClusterPass:
         return report
 
 
-def build_first_poll(snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters) -> Poll:
-    """Return the poll that a run would begin with if it started now."""
-    run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
+def build_first_poll(
+    snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters, stop: Stop | None = None
+) -> Poll:
+    """Return the poll that a person's run would begin with if it started now. `stop` is the one that it would end."""
+    workflow = WorkflowState(recorded_stop=stop or Stop())
+    run_state = with_history(RunState(started_at=snapshot.taken_at, workflow=workflow), lease_state)
     return build_poll(run_state, snapshot, parameters)

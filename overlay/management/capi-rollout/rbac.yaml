@@ -54,6 +54,7 @@ rules:
   - workflows
   verbs:
   - get
+  - list
 - apiGroups:
   - events.k8s.io
   resources:

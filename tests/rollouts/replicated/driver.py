@@ -5,6 +5,10 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from io import StringIO
 
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.triggered import build_run_workflow
+from guards.simulator import stored
+from guards.simulator.simulation import RUN_NAMESPACE
 from tests.rollouts.replicated.cluster import TIMEOUT, ConnectedCluster, SlowCluster, Workflow
 from tests.rollouts.replicated.disturbances import Disturber
 from tests.rollouts.replicated.model import facts
@@ -22,6 +26,7 @@ MAX_RUNS = 30
 MAX_ACTIVITY = 6 * HOUR
 """The simulated time after which a cluster that still changes counts as livelocked."""
 LONGEST_BACK_OFF = 17 * 60
+QUEUED = "queued-retry"
 NOT_A_ROLLOUT = ("superseded", "scaling", "bootstrapping")
 """The preflight decisions that succeed without reporting a completed rollout."""
 
@@ -69,6 +74,7 @@ class World:
         run = cluster.active_run
         if self.history.attended and (run is None or not run.ending) and not self._is_done():
             operator.look()
+            self._show_queued_retry()
         if self.history.attended:
             # A run offers the remedies for a failing check only after an hour.
             longest = max(TIMEOUT + LONGEST_BACK_OFF, HOUR) + GRACE if run else operator.patience
@@ -78,8 +84,18 @@ class World:
         cluster.over |= not self.history.states[-1].quorum
         cluster.after(self.scenario.reaction, self._look)
 
+    def _show_queued_retry(self) -> None:
+        """Create the Workflow of a retry that waits for the mutex, because the active run makes way for it."""
+        cluster, queue = self.cluster, self.terminal.submitted
+        if cluster.active_run and queue and queue[0].get("repairMachines") and not cluster.find("Workflow", QUEUED):
+            body = build_run_workflow({"name": QUEUED}, RUN_NAMESPACE, queue[0], None)
+            body["metadata"]["labels"]["workflows.argoproj.io/phase"] = "Pending"
+            stored.create(cluster, WORKFLOW, "v1alpha1", RUN_NAMESPACE, body).body["status"] = {"phase": "Pending"}
+
     def _supervise(self, given: dict[str, str], action: facts.Action | None) -> None:
         cluster = self.cluster
+        if cluster.find("Workflow", QUEUED):
+            cluster.drop_workflow(QUEUED)
         workflow = Workflow(cluster, given)
         run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
         run.budget_per_scope = given.get("budgetScope") == "scope"

@@ -229,3 +229,33 @@ def test_suspend_in_argo_is_lifted_so_that_the_hooks_can_start():
     lab.set_suspend(True)
     lab.cli(AFTER_MACHINE)
     assert [workflow.body["spec"] for workflow in lab.asked_to_stop] == [{}]
+
+
+@pytest.mark.parametrize("has_stopped", [True, False])
+def test_outdated_successor_still_gets_its_hooks(has_stopped):
+    lab = in_the_first_machine() if has_stopped else stopping_at("w-1", "w")
+    if has_stopped:
+        lab.stop_run()
+        lab.cli(AFTER_MACHINE)
+    lab.schedule_when(lambda: lab.find("Machine", "w-4"), lambda: lab.revert("w"))
+    lab.run_created() if has_stopped else lab.run()
+    assert ([call.ok for call in lab.called(AFTER)], lab.removed) == ([True], ["w-1"])
+
+
+def test_host_of_an_outdated_successor_is_still_rebooted():
+    lab = in_the_first_machine(WithoutBmc)
+    lab.stop_run()
+    lab.advance(3600)
+    lab.revert("w")
+    lab.advance(30)
+    lab.cli(AFTER_MACHINE)
+    lab.run_created()
+    assert (lab.reboot_requests, lab.removed) == ({"w-1": 1}, ["w-1"])
+
+
+def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
+    lab = stopping_at("w-1", "w")
+    lab.plan("w-4", ready=NEVER)
+    lab.schedule_when(lambda: lab.find("Machine", "w-4"), lambda: lab.revert("w"))
+    lab.run(stuckAfter="4m").refused("stopped")
+    assert lab.called(AFTER) == []

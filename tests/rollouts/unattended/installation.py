@@ -18,6 +18,7 @@ from guards.runner.backstop import BackstopServices, run_backstop
 from guards.shared import naming
 from guards.simulator.timing import NEVER
 from guards.subcommand_parameters import BackstopParameters
+from guards.workloads.monitor import WorkloadMonitor
 from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
 from tests.rollouts.unattended.judge import RequestJudge
@@ -121,6 +122,7 @@ class Installation(Argo):
                 ExpiryDates(self.expiries), poll.parameters, poll.now
             ),
             ping=lambda: self.pings.append(self.seconds),
+            read_workloads=self._read_workloads_once,
         )
         log, self.client = StringIO(), "backstop"
         try:
@@ -128,6 +130,10 @@ class Installation(Argo):
         finally:
             self.client = "step"
             print(log.getvalue(), end="")
+
+    def _read_workloads_once(self, parameters, queries):
+        """Only an installation with workloads has a baseline to compare, and `workload_session`."""
+        return WorkloadMonitor(self.workload_session, parameters, self).read_once(queries)
 
     def note(self, event: str) -> None:
         print(f"=== {self.now():%d %T} {event}")

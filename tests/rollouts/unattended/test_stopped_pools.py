@@ -10,6 +10,7 @@ from guards.simulator import faults
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.unattended.installation import PASS
 from tests.support.rollouts.harness import CP, LEASE
+from tests.support.rollouts.lab import DAY
 
 pytestmark = pytest.mark.thorough
 
@@ -67,6 +68,8 @@ def test_a_new_control_plane_rolls_alone_and_the_workers_are_announced(install, 
     assert all(words in last.text for words in ("[stopped]", "MachineDeployment w", "capi-rollout submit"))
 
     site.live(2 * PASS)
+    assert site.messages[-1] is last
+    site.idle(8 * DAY)
     assert site.notices[-1].at > last.at
     assert "the rollout of MachineDeployment w was stopped" in site.notices[-1].text
     assert not site.notices[-1].urgent

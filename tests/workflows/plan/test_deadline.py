@@ -15,7 +15,7 @@ from workflows.live.notices.collect import collect_notices
 from workflows.plan.ahead import preview_run
 from workflows.plan.concerns import collect_plan_notices
 from workflows.plan.preview import RunPreview
-from workflows.submission.limits import forecast_run_limits
+from workflows.submission.preview import describe_new_run
 from workflows.terminal.target import Target
 
 pytestmark = pytest.mark.thorough
@@ -68,4 +68,5 @@ def test_status_and_submit_warn_too() -> None:
     live = reader(simulation)
     live.poller.observer.parameters = asked
     assert "run-limit" in [insight.rule for insight in collect_notices(live.poll())]
-    assert [finding.key for finding in forecast_run_limits(simulation, Target(asked, {}, "argo"))] == ["deadline"]
+    (warning,) = describe_new_run(simulation, Target(asked, {}, "argo"))
+    assert "deadline" in warning

@@ -67,10 +67,8 @@ def collect_notices(situation: Situation) -> tuple[Insight, ...]:
             remedies += notice.remedies
 
     notices = without_repetitions(situation, notices)
-    if any(remedy.start for remedy in remedies):
-        start = _predict_start(situation)
-        notices = [_with_start(situation, start, notice) for notice in notices]
-    return sort_by_severity(notices)
+    start = _predict_start(situation) if any(remedy.start for remedy in remedies) else Start.UNKNOWN
+    return sort_by_severity(_with_start(situation, start, notice) for notice in notices)
 
 
 def _predict_start(situation: Situation) -> Start:

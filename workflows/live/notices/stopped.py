@@ -15,9 +15,11 @@ from guards.core.explain.remedies import offered_repair_runs
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
-from guards.core.request_record import Ending
-from guards.core.requests.stops import describe_stop
+from guards.core.request_record import Ending, stop_of
+from guards.core.requests.stops import describe_stop, has_lasting_effect
 from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.rollout.rules.stopping import is_left_to_next_run
+from guards.core.rollout.tracking.attention import are_all_available
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
@@ -29,24 +31,55 @@ from guards.shared.naming import run_name_prefix
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
+from workflows.live.next_run import cli_command, continue_command, submit_command, unacknowledged_failures
 from workflows.live.replacements import known_open_replacements, unclaimed_freed_hosts
 from workflows.live.situation import Situation
 
 
 def stop_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield a notice if the active run stops after its current machine, or if a stop has left work unfinished."""
+    """Yield a notice if the active run stops after its current machine, or if the rollout is stopped."""
     if situation.active_run:
         if situation.active_run.stops_after_machine and not situation.active_run.shutdown_strategy:
             message = f"Run {situation.active_run.name} stops after the current machine"
             yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
+        elif not situation.active_run.shutdown_strategy:
+            yield from recorded_stop_notices(situation)
         return
 
-    if not has_work_left(situation.poll):
+    if has_work_left(situation.poll):
+        unfinished_steps = list_unfinished_steps(situation)
+        if stop_text := _describe_stop(situation, has_unfinished_steps=bool(unfinished_steps)):
+            yield _stop_notice(situation, (stop_text, *unfinished_steps))
+            return
+    yield from recorded_stop_notices(situation)
+
+
+def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield the stop in the Lease with the command that ends it, also if it holds nothing yet."""
+    poll, record = situation.poll, situation.request_record
+    if not has_lasting_effect(poll, record) or not are_all_pools_gated(poll.snapshot):
         return
-    unfinished_steps = list_unfinished_steps(situation)
-    if stop_text := _describe_stop(situation, has_unfinished_steps=bool(unfinished_steps)):
-        yield _stop_notice(situation, (stop_text, *unfinished_steps))
+    stop_text = describe_stop(poll, record)
+    holds_commits = bool(stop_of(record).scopes)
+    if stop_text:
+        message, text = f"{stop_text[0].upper()}{stop_text[1:]}", CONTINUE_ROLLOUT_TEXT
+    else:
+        when = f" at {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else ""
+        message, text = f"The rollout was stopped{when}", "end the stop"
+        message += ", so the next commit will be held" if holds_commits else ", and holds no machine"
+
+    remedies: tuple[Remedy, ...] = ()
+    # While there is another problem, ending the stop must not pass for its remedy.
+    if not situation.active_run and are_all_available(poll) and (stop_text or not has_work_left(poll)):
+        command = continue_command(situation) if stop_text else submit_command(situation)
+        remedies = (new_run_remedy(command, text=text),)
+    yield Insight(
+        level=Level.WARNING if remedies and (stop_text or holds_commits) else Level.INFO,
+        rule="stopped",
+        what=message,
+        impact=f"To {text}:" if remedies else "",
+        remedies=remedies,
+    )
 
 
 def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
@@ -145,6 +178,7 @@ def can_finish_machine(situation: Situation) -> bool:
     return (
         are_all_pools_gated(situation.poll.snapshot)
         and bool(finishable_replacements(situation))
+        and not is_left_to_next_run(situation.poll)
         and supports_stop_after_machine(situation)
         and not unacknowledged_failures(situation)
     )

@@ -15,6 +15,7 @@ from dataclasses import replace
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import is_over_budget, simulate_next_run
 from guards.core.explain.remedies import suggest_remedies
+from guards.core.explain.stopped_pools import pools_held_by_stop, with_stop_warnings
 from guards.core.gate import commands
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
@@ -27,12 +28,13 @@ from guards.core.gate.machines.removals import Loss, holds_no_data
 from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.records import completion_waits, open_replacements
+from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope
 from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
-from guards.core.rollout.tracking.running_hooks import has_running_hooks
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import join_machine_names, names_with_verb, with_causes
 from guards.parameters import Scope
@@ -180,8 +182,9 @@ def describe_next_step(poll: Poll) -> Finding:
     if plan(ordinary_poll) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
         submit = commands.submit(ordinary_poll, acknowledge=bool(down))
-        suggestions += (new_run_remedy(submit, text="continue the rollout"),)
-    return Finding("repair", state, remedies=suggestions)
+        text = "end the stop and " if pools_held_by_stop(poll) else ""
+        suggestions += (new_run_remedy(submit, text=text + CONTINUE_ROLLOUT_TEXT),)
+    return Finding("repair", state, remedies=with_stop_warnings(poll, suggestions))
 
 
 def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:

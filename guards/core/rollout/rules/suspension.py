@@ -18,12 +18,12 @@ from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.plan import is_in_step, plan
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_check_wait, is_failing_check
+from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.hooks import machines_with_due_hooks
 from guards.core.rollout.rules.waiting import has_work_or_open_replacements, sole_pending_waits
 from guards.core.rollout.tracking.attention import held_duration, restarted_waits
-from guards.core.rollout.tracking.running_hooks import has_running_hooks
 from guards.core.verdict import Wait
 from guards.parameters import Scope
 from guards.shared.naming import WAIT_OVERDUE_AFTER

@@ -76,13 +76,13 @@ def test_etcd_of_kubeadm_is_checked_without_talosctl():
     assert [check.command for check in checks] == ["", ""]
 
 
-def test_repair_run_and_retry_each_stop_the_active_run_once():
+def test_repair_run_stops_the_active_run_once_and_a_retry_does_not():
     run_state = {"last_copy_names": frozenset({"w-1"})}
     poll = make_poll(
         w="old+broken old old", records=[record("w", "w-1")], checks=encode_checks([CHECK]), run_state=run_state
     )
     runs = [remedy for remedy in suggest_remedies(poll, active=True) if remedy.ends_with_a_run]
-    assert [run.first.count(stop_run_step(poll)) for run in runs] == [1, 1]
+    assert [run.first.count(stop_run_step(poll)) for run in runs] == [1, 0]
 
 
 def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():

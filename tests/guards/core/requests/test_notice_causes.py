@@ -6,8 +6,15 @@ import pytest
 
 from guards.core.lease_state import LeaseState
 from guards.core.model import Ready
-from guards.core.request_record import ENDED_TOPIC, HELD_TOPIC, Ending, RequestRecord, with_stop
-from guards.core.requests.notices import UnfinishedRun, end_of_run_notice, stalled_run_notice, waiting_work_notice
+from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord, with_stop
+from guards.core.requests.notices import (
+    UnfinishedRun,
+    end_of_run_notice,
+    is_notice_due,
+    stalled_run_notice,
+    waiting_work_notice,
+    with_delivery,
+)
 from tests.support.core.builders import NOON, after, down
 from tests.support.core.requests import polled, recorded, seen
 
@@ -100,7 +107,9 @@ def test_without_a_trigger_only_a_new_change_waits_for_the_clusters_turn(state, 
     assert notice.findings[0].text.startswith("a change waits for this cluster's turn") is awaits_turn
 
 
-@pytest.mark.parametrize(("template", "topic"), [("a", ENDED_TOPIC), ("b", HELD_TOPIC)])
-def test_a_commit_after_a_stop_is_news(template, topic):
+@pytest.mark.parametrize(("template", "is_news"), [("a", False), ("b", True)])
+def test_a_commit_after_a_stop_is_news(template, is_news):
     record = with_stop(recorded(), NOON, seen())
-    assert waiting_work_notice(polled(seen(template=template)), record, LeaseState()).topic == topic
+    record = with_delivery(record, waiting_work_notice(polled(seen()), record, LeaseState()), NOON)
+    notice = waiting_work_notice(polled(seen(template=template)), record, LeaseState())
+    assert is_notice_due(notice, record, NOON) is is_news

@@ -12,6 +12,7 @@ from guards.core.requests.notices import (
     waiting_work_notice,
     without_old_topics,
 )
+from guards.core.requests.stop_notices import stop_topic
 from guards.core.rollout.advance import build_poll
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run, polled, recorded, seen
@@ -55,8 +56,8 @@ def test_commits_that_keep_coming_delay_the_notice_for_less_than_an_hour():
     ("state", "ending", "exit", "topic", "pages", "offers_a_run"),
     [
         (seen(), Ending.SUCCEEDED, 0, HELD_TOPIC, True, True),
-        (seen(), Ending.STOPPED, 75, ENDED_TOPIC, False, True),
-        (seen(broken="w-1"), Ending.STOPPED, 75, ENDED_TOPIC, True, None),
+        (seen(), Ending.STOPPED, 75, stop_topic(seen()), False, True),
+        (seen(broken="w-1"), Ending.STOPPED, 75, stop_topic(seen()), True, None),
         (seen(template="b"), Ending.FULL, None, HELD_TOPIC, True, True),
         (seen(template="b"), Ending.CHANGED, 0, ENDED_TOPIC, True, True),
         (seen(), Ending.FAILED, 4, RECOVERED_TOPIC, True, True),

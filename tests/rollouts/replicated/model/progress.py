@@ -3,7 +3,7 @@
 | Kind | Meaning |
 |---|---|
 | early-success | a run reports a completed rollout while a replacement is open |
-| needless-failure | a run fails without a stop, a commit, an exceeded budget, a failed hook or an obstacle |
+| needless-failure | a run fails without a stop, a retry, a commit, an exceeded budget, a failed hook or an obstacle |
 | unfinished | the rollout does not converge, although the operator did all that the output said |
 | silent | something needs a person, and nobody is told within an hour |
 | no-reminder | a run that keeps waiting for a person sends nothing for a day |
@@ -68,6 +68,9 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
         return "a hook failed"
     if "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements, run):
         return "a machine that was down together with another goes only by name"
+    typed = [each.command for each in history.actions if run.started < each.at <= run.ended and not each.error]
+    if "makes way" in run.message and any(" --machine " in each and " submit " in each for each in typed):
+        return "the operator has queued a retry"
     is_machine_finished = not any(each.is_open(run.ended) for each in replacements)
     if run.named and "[stopped]" in run.message and _follows_a_stop(run, history) and is_machine_finished:
         return "a retry finishes its machine, and ends no stop"

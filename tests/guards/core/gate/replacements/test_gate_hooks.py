@@ -14,8 +14,8 @@ from guards.core.gate.replacements.hooks import (
     has_machine_hooks,
     pending_hook_waits,
 )
+from guards.core.gate.replacements.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.replacements import Departure
-from guards.core.rollout.tracking.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
 from guards.shared.argo.stages import Stage

@@ -1,0 +1,59 @@
+"""Keep advice for another problem from ending a stop unnoticed.
+
+Any ordinary run of a person ends the stop in its scope, whatever it was started for. So a remedy that starts one says
+what else it rolls out. A repair and a retry keep the stop, but their successors get the spec that it holds.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
+from guards.core.wording import join_truncated
+from guards.parameters import Scope
+from guards.shared.messages.remedies import Remedy
+
+_ENDS_THE_STOP = ", which ends the stop and rolls out "
+
+
+def pools_held_by_stop(poll: Poll) -> list[Pool]:
+    """Return the stopped pools that a person's ordinary run would take machines from."""
+    if not poll.parameters.enforce:
+        return []
+    workflow = poll.run_state.workflow
+    stopped = [
+        pool
+        for pool in poll.snapshot.pools
+        if workflow.is_stopping or workflow.recorded_stop.holds(poll.snapshot, pool)
+    ]
+    return [pool for pool in stopped if predict_removals(poll, pool)]
+
+
+def stop_outlasts_commit(poll: Poll, remedy: Remedy | None = None) -> bool:
+    """Return whether a commit to the control plane would stay held, by a stop that exists or that `remedy` makes."""
+    workflow = poll.run_state.workflow
+    is_advised = remedy is not None and commands.cli(poll, "stop") in remedy.commands
+    if poll.parameters.stop_until_submit and (workflow.is_stopping or is_advised):
+        return True
+    return Scope.CONTROL_PLANE in workflow.recorded_stop.scopes
+
+
+def successor_note(poll: Poll, pool: Pool) -> str:
+    """Return what a repair or a retry adds to its text if the pool is stopped, or ""."""
+    return " (the successor gets the stopped spec)" if pool in pools_held_by_stop(poll) else ""
+
+
+def with_stop_warnings(poll: Poll, remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
+    """Return the remedies, with each that would end a stop naming the pools that it releases."""
+    worded = []
+    for remedy in remedies:
+        scope = commands.scope_of_ordinary_run(remedy.command)
+        released = [str(pool) for pool in pools_held_by_stop(poll) if scope in (Scope.ALL, pool.scope)] if scope else []
+        text, _, _ = remedy.text.partition(_ENDS_THE_STOP)  # a stored remedy can name an earlier stop
+        if released and not text.endswith(CONTINUE_ROLLOUT_TEXT):
+            text += _ENDS_THE_STOP + join_truncated(released)
+        worded.append(replace(remedy, text=text))
+    return tuple(worded)

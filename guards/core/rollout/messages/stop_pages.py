@@ -1,0 +1,37 @@
+"""Decide whether the notification of a stop pages anybody.
+
+A person has chosen the stop, often as one step of a recipe. So it pages only if it leaves something that cannot wait.
+"""
+
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.poll import Poll, find_unavailable_machines
+from guards.core.rollout.rules.stopping import MADE_WAY_KEY, has_failed_to_start, only_waits
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.verdict import Result
+from guards.exits import Exit
+
+
+def is_quiet_stop(poll: Poll | None, result: Result) -> bool:
+    """Return whether the run has ended as a person asked, and has left no machine half replaced."""
+    if not result.causes or result.commands:
+        return False  # the commands pause a rollout that goes on without the run
+    if result.causes[0].key == MADE_WAY_KEY:
+        return True
+    if poll is None or not (result.is_stop and poll.parameters.enforce):
+        return False
+    for record in open_replacements(poll):
+        is_settled = record.successor_was_ready or record.is_scale_down or has_failed_to_start(poll, record)
+        if not (is_settled and only_waits(poll, record)):
+            return False
+    # Whoever stops a run this moment is attending to the cluster, as before a repair. Later, nobody may be.
+    return result.exit is Exit.INTERRUPTED or is_whole_but_for_maintenance(poll)
+
+
+def is_whole_but_for_maintenance(poll: Poll) -> bool:
+    """Return whether each pool has its machines, and each of those is available or marked for maintenance."""
+    snapshot = poll.snapshot
+    if is_cluster_unreachable(snapshot):
+        return False
+    if not all(machine.maintenance_annotations for machine in find_unavailable_machines(snapshot)):
+        return False
+    return all(len(snapshot.machines_in_pool(pool)) >= pool.replicas for pool in snapshot.pools)

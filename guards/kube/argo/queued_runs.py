@@ -1,0 +1,31 @@
+"""Read which runs people have queued behind a Cluster's active run."""
+
+from guards.core.observations import QueuedRun
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.backstop import read_origin
+from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.fields import get_list, get_str
+from guards.kube.ports import ManagementCluster, Object
+from guards.parameters import Parameters
+from guards.shared.naming import KEY_PREFIX
+
+
+def list_queued_runs(cluster: ManagementCluster, parameters: Parameters) -> tuple[QueuedRun, ...]:
+    """Return the runs of people that wait for this run's mutex, and will then roll out. Raises KubeError."""
+    selector = (
+        f"{KEY_PREFIX}cluster={parameters.cluster_name},{KEY_PREFIX}namespace={parameters.cluster_namespace},"
+        "workflows.argoproj.io/phase=Pending"
+    )
+    runs = cluster.list(WORKFLOW, parameters.workflow_namespace, selector, _parse_queued_run)
+    return tuple(run for run in runs if run and run.name != parameters.workflow_name)
+
+
+def _parse_queued_run(workflow: Object) -> QueuedRun | None:
+    rows = get_list(workflow, "spec", "arguments", "parameters")
+    arguments = {get_str(row, "name"): get_str(row, "value") for row in rows}
+    if read_origin(workflow, arguments.get("tcpGeneration", "")).is_automatic:
+        return None
+    if get_str(workflow, "spec", "shutdown") or stops_after_machine(workflow):
+        return None
+    names = "" if arguments.get("repair") == "true" else arguments.get("repairMachines", "")
+    return QueuedRun(get_str(workflow, "metadata", "name"), tuple(name.strip() for name in names.split(",") if name))

@@ -1,0 +1,168 @@
+"""Each recipe that ends a run leads to the end of the rollout, and pages nobody for doing as it says."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.rollouts.unattended.installation import PASS
+from tests.rollouts.unattended.recipes import (
+    KEY,
+    WithDaemonSet,
+    add_check,
+    cli,
+    follow,
+    pages,
+    remedies,
+    remedy_with,
+    settle,
+    start,
+    type_in,
+    with_and_without_key,
+)
+from tests.support.rollouts.harness import CP
+from tests.support.rollouts.lab import APPROVAL, HOUR
+from tests.support.simulator.extra_faults import recover
+
+pytestmark = pytest.mark.thorough
+MARK = "kubectl -n default annotate machines.cluster.x-k8s.io w-2 cluster.x-k8s.io/skip-remediation"
+
+
+def failing_on_the_first_successor(install, **options):
+    site = install(**options)
+    add_check(site, lambda: not site.removed or len(site.removed) > 1)
+    start(site, "cp")
+    site.live(PASS)
+    return site
+
+
+@with_and_without_key
+@pytest.mark.parametrize("fix", ["correction", "revert"])
+def test_retry_of_a_control_plane_machine_finishes_the_rollout(install, key, fix):
+    site = failing_on_the_first_successor(install, **key)
+    site.push("cp") if fix == "correction" else site.push_revert("cp")
+    site.live(120)
+    since = site.seconds
+    follow(site, remedy_with(site, "--machine cp-4"))
+    assert settle(site).exit == 0
+    assert site.removed == ["cp-1", "cp-4", *(["cp-2", "cp-3"] if fix == "correction" else [])]
+    site.live(2 * PASS)
+    assert (site.converged, pages(site, since)) == (True, [])
+
+
+def test_a_run_makes_way_only_for_a_persons_retry_of_its_outdated_successor(install):
+    site = failing_on_the_first_successor(install)
+    run = site.active
+    site.submit(repairMachines="cp-4")
+    site.live(PASS)
+    assert site.active is run  # the successor is up to date, so the retry would be refused
+    site.runs[-1].terminate()
+    site.push("cp")
+    site.submit()
+    site.submit(repairMachines="cp-2")
+    site.submit(repairMachines="cp-4", repair="true")
+    site.live(PASS)
+    assert (site.active, site.removed) == (run, ["cp-1"])
+
+
+@with_and_without_key
+def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(install, key):
+    site = failing_on_the_first_successor(install, **key)
+    site.push("cp")
+    site.live(120)
+    since = site.seconds
+    site.stop()
+    site.live(120)
+    retry = remedy_with(site, "--machine cp-4")
+    assert "gets the stopped spec" in retry["text"]
+    follow(site, retry)
+    assert "[stopped]" in settle(site).sentence
+    site.live(2 * PASS)
+    assert site.removed == ["cp-1", "cp-4"]
+    type_in(site, site.messages[-1].commands[0])
+    assert (settle(site).exit, site.converged, pages(site, since)) == (0, True, [])
+
+
+@with_and_without_key
+def test_rejected_approval_and_a_revert(install, key):
+    site = install(**key, **APPROVAL)
+    site.push("cp", "w")
+    site.live(until=lambda: site.active and site.active.suspension)
+    site.live(120)
+    since = site.seconds
+    site.stop()
+    site.live(2 * HOUR)
+    site.push_revert("w")
+    site.live(2 * PASS)
+    cli(site, "submit")
+    assert (settle(site).exit, site.removed, pages(site, since)) == (0, CP, [])
+    assert "stopped" not in cli(site, "status")
+
+
+@with_and_without_key
+@pytest.mark.parametrize("has_run", [True, False])
+def test_maintenance_of_a_day(install, key, has_run):
+    site = install(workers={"w": 3}, **key)
+    start(site, "w") if has_run else site.push("w")
+    type_in(site, f"{MARK}=true --overwrite")
+    site.stop("--after-machine")
+    settle(site)
+    faults.not_ready(site, "w-2")
+    site.idle(26 * HOUR)
+    recover(site, "w-2")
+    site.live(PASS)
+    type_in(site, f"{MARK}-")
+    cli(site, "submit")
+    assert (settle(site).exit, site.converged, pages(site)) == (0, True, [])
+
+
+@with_and_without_key
+def test_waiver_of_a_workload(install, key):
+    site = install(kind=WithDaemonSet, **key)
+    site.crashing |= {"w-3", "w-4"}
+    start(site, "w")
+    site.live(HOUR)
+    since = site.seconds
+    (waiver,) = (each for each in remedies(site) if any("waive" in step["text"] for step in each["first"]))
+    assert ("unless the control plane changes" in waiver["text"]) == (not key)
+    site.settings["waive"] = "workload/shop/driver"
+    follow(site, waiver)
+    assert settle(site).exit == 0
+    site.live(2 * PASS)
+    assert (site.converged, pages(site, since)) == (True, [])
+
+
+@with_and_without_key
+def test_repair_beside_an_active_run(install, key):
+    site = install(workers={"w": 3}, **key, **APPROVAL)
+    site.push("cp", "w")
+    site.live(until=lambda: site.active and site.active.suspension)
+    site.live(120)
+    faults.not_ready(site, "w-1")
+    faults.not_ready(site, "w-2")
+    site.live(PASS / 2)
+    since = site.seconds
+    repair = remedy_with(site, "--repair")
+    assert any(" stop " in step["command"] for step in repair["first"])
+    follow(site, repair)
+    assert "end the stop and continue the rollout" in settle(site).sentence
+    assert (sorted(site.removed[3:]), pages(site, since)) == (["w-1", "w-2"], [])
+
+
+def test_a_stop_in_the_middle_of_a_machine_pages(install):
+    site = install(**KEY)
+    start(site, "cp")
+    site.stop()
+    settle(site)
+    assert len(pages(site)) == 1
+
+
+def test_a_machine_that_is_down_at_a_quiet_stop_pages_at_the_next_pass(install):
+    site = install(**KEY, **APPROVAL)
+    site.push("cp", "w")
+    site.live(until=lambda: site.active and site.active.suspension)
+    site.live(120)
+    faults.not_ready(site, "cp-4")
+    site.live(120)
+    since = site.seconds
+    site.stop()
+    site.live(2 * PASS)
+    assert ["cp-4 is unavailable" in text for text in pages(site, since)] == [True]

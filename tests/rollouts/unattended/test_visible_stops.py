@@ -1,0 +1,148 @@
+"""A stop is shown and announced, and no advice for another problem ends it unnoticed."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.rollouts.unattended.installation import PASS
+from tests.rollouts.unattended.recipes import (
+    KEY,
+    cli,
+    follow,
+    pages,
+    remedies,
+    remedy_with,
+    settle,
+    start,
+    type_in,
+    with_and_without_key,
+)
+from tests.support.rollouts.lab import HOUR
+
+pytestmark = pytest.mark.thorough
+
+
+def stopped(install, pool="w", **options):
+    site = install(workers={"w": 3}, **options)
+    start(site, pool)
+    site.stop("--after-machine")
+    site.live(2 * PASS)
+    return site
+
+
+@pytest.mark.parametrize("verb", ["status", "explain", "plan"])
+def test_stop_is_shown_while_nothing_is_outdated(install, verb):
+    site = install(**KEY)
+    assert "stopped" not in cli(site, verb)
+    site.stop()
+    site.live(3 * PASS)
+    shown = cli(site, verb)
+    assert ("next commit will be held" in shown, "capi-rollout submit" in shown, site.notices) == (True, True, [])
+    follow(site, remedies(site)[0])
+    settle(site)
+    assert "stopped" not in cli(site, verb)
+
+
+@pytest.mark.parametrize("verb", ["status", "explain", "plan"])
+def test_without_the_key_a_stop_is_shown_until_a_commit_ends_it(install, verb):
+    site = install(workers={"w": 1})
+    start(site, "w")
+    site.stop()
+    site.live(3 * PASS)
+    assert "rollout was stopped at" in cli(site, verb)
+    site.push("cp")
+    settle(site)
+    assert "stopped" not in cli(site, verb)
+
+
+@with_and_without_key
+def test_plan_shows_the_stop_that_holds_it(install, key):
+    assert "rollout of MachineDeployment w was stopped" in cli(stopped(install, **key), "plan")
+
+
+@pytest.mark.parametrize("has_trigger", [True, False])
+@pytest.mark.parametrize("pool", ["w", "cp"])
+def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_trigger):
+    site = install(has_trigger=has_trigger, **KEY)
+    site.stop()
+    for _ in range(2):
+        site.live(PASS + 200)
+        told = len(site.messages)
+        site.push(pool)
+        site.live(site.next_pass - site.seconds + 1)
+        assert len(site.messages) == told + 1
+        site.live(3 * PASS)
+        assert len(site.messages) == told + 1
+    assert (site.removed, pages(site)) == ([], [])
+    type_in(site, site.messages[-1].commands[0])
+    assert (settle(site).exit, site.converged) == (0, True)
+
+
+def test_scaling_is_no_held_commit(install):
+    site = stopped(install, **KEY)
+    told = len(site.messages)
+    site.push_replicas("w", 4)
+    site.live(3 * PASS)
+    assert site.messages[told:] == []
+
+
+@with_and_without_key
+def test_submit_says_which_stop_it_ends_and_which_machines_that_releases(install, key):
+    site = stopped(install, **key)
+    assert "keeps the stop of 2026" in cli(site, "submit --repair")
+    settle(site)
+    said = cli(site, "submit --scope control-plane")
+    assert ("releases no machine" in said, "UTC for MachineDeployment w." in said) == (True, True)
+    settle(site)
+    said = cli(site, "submit --scope workers")
+    assert ("ends the stop of 2026" in said, "MachineDeployment w: w-2, w-3" in said, "keeps" in said) == (
+        True,
+        True,
+        False,
+    )
+    settle(site)
+    assert "stop" not in cli(site, "submit")
+
+
+def test_submit_of_one_scope_says_that_it_ends_the_whole_stop(install):
+    site = stopped(install, **KEY)
+    assert "keeps" not in cli(site, "submit --scope workers")
+
+
+@with_and_without_key
+@pytest.mark.parametrize("pool", ["w", "cp"])
+@pytest.mark.parametrize("source", ["notification", "explain"])
+def test_advice_for_a_broken_host_is_the_repair(install, key, pool, source):
+    site = stopped(install, pool, **key)
+    told = len(site.messages)
+    faults.not_ready(site, f"{pool}-2")
+    site.live(HOUR)
+    if source == "explain":
+        remedy = remedy_with(site, " submit ")
+        assert "gets the stopped spec" in remedy["text"]
+        follow(site, remedy)
+    else:
+        assert "gets the stopped spec" in site.messages[told].text
+        type_in(site, next(command for command in site.messages[told].commands if " submit " in command))
+    site.live(HOUR)
+    assert site.removed == [f"{pool}-1", f"{pool}-2"]
+    assert "was stopped" in cli(site, "status")
+
+
+@with_and_without_key
+def test_advice_that_ends_the_stop_says_what_it_rolls_out(install, key):
+    site = stopped(install, **key)
+    faults.not_ready(site, "w-4")  # it is up to date, so no repair run replaces it
+    site.live(HOUR)
+    runs = [each for each in remedies(site) if " submit " in each["command"] and "--repair" not in each["command"]]
+    assert any("ends the stop and rolls out MachineDeployment w" in run["text"] for run in runs)
+    assert all("ends the stop" in run["text"] or "continue the rollout" in run["text"] for run in runs)
+
+
+def test_no_run_is_promised_for_a_revert_that_the_stop_holds(install):
+    site = install(**KEY)
+    site.push("cp", boots=False)
+    site.until_removed()
+    site.stop()
+    site.live(HOUR)
+    (revert,) = (each for each in remedies(site) if any("revert" in step["text"] for step in each["first"]))
+    assert (" submit " in revert["command"], "unless" in revert["text"]) == (True, False)
