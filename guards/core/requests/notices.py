@@ -244,11 +244,16 @@ def waiting_work_notice(
         remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
     elif awaits_turn and not is_stopped:
         remedies = (commands.explain_remedy(poll),)
+        next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
     causes = (*problems, *_refusal_causes(next_run))
     findings = findings_with_start(poll, predict_start(poll, record, lease_state), (finding, *next_run.findings))
     is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
     return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
+
+
+def _without_new_run(finding: Finding) -> Finding:
+    return replace(finding, remedies=tuple(remedy for remedy in finding.remedies if not remedy.only_starts_a_run))
 
 
 def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result | None = None) -> BackstopNotice:

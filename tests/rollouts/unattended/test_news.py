@@ -212,3 +212,13 @@ def test_a_replacement_that_ends_by_itself_is_no_second_cause(judged):
     site.live(HOUR + PASS)
     faults.delete(site, "w-1")
     assert True not in urgencies(sent_within(site, 2 * HOUR))
+
+
+@pytest.mark.parametrize("choice", ["hold", "brake"])
+def test_a_cluster_that_waits_for_its_turn_is_not_told_to_submit_after_a_hold_or_a_brake(judged, choice):
+    site = judged(has_trigger=False)
+    getattr(site, choice)()
+    site.push("cp", "w")
+    site.live(3 * PASS)
+    assert site.advised("capi-rollout explain")
+    assert not site.advised("submit")
