@@ -67,6 +67,12 @@ def stopped_between_machines(install):
     return site
 
 
+def stopped_before_a_commit(install):
+    site = install(kind=WithAPhone, stopUntilSubmit="true")
+    site.stop()
+    return site
+
+
 def stopped_midway(install):
     site = install(kind=WithADaemonSet, stopUntilSubmit="true")
     site.crashing = {"cp-4"}
@@ -94,6 +100,7 @@ def without_api_server(install, seconds=400):
 
 SCENARIOS = {
     "A stop between two machines": stopped_between_machines,
+    "A stop while nothing is outdated": stopped_before_a_commit,
     "A stop while a DaemonSet crashes on the successor": stopped_midway,
     "A successor never becomes Ready": never_ready,
     "A control-plane Node has no API server": without_api_server,
@@ -112,7 +119,7 @@ def test_screens(install):
     assert "\n".join(sections) == GOLDEN.read_text()
 
 
-@pytest.mark.parametrize("play", [stopped_between_machines, stopped_midway])
+@pytest.mark.parametrize("play", [stopped_between_machines, stopped_before_a_commit, stopped_midway])
 @pytest.mark.parametrize("has_commit", [False, True])
 def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
     site = play(install)

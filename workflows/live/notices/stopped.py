@@ -78,6 +78,7 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
         rule="stopped",
         what=message,
         impact=f"To {text}:" if remedies else "",
+        headline="The rollout was stopped",
         remedies=remedies,
     )
 
