@@ -46,7 +46,7 @@ from guards.core.request_record import (
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX, find_workload_problems, stop_topic, workloads_cause
-from guards.core.requests.stops import describe_stop, held_pools
+from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
 from guards.core.rollout.messages.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
@@ -224,6 +224,8 @@ def waiting_work_notice(
 
     # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
     is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
+    if is_stopped:  # only a person continues what a stop holds
+        is_new_change = not is_all_work_stopped(poll, record)
     awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
     is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
     if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:
@@ -242,7 +244,7 @@ def waiting_work_notice(
     remedies = _suggest_remedies(poll, next_run, is_stopped=is_stopped)
     if workload_problems:
         remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
-    elif awaits_turn and not is_stopped:
+    elif awaits_turn:
         remedies = (commands.explain_remedy(poll),)
         next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)

@@ -56,7 +56,8 @@ def test_without_the_key_a_stop_is_shown_until_a_commit_ends_it(install, verb):
 
 @with_and_without_key
 def test_plan_shows_the_stop_that_holds_it(install, key):
-    assert "rollout of MachineDeployment w was stopped" in cli(stopped(install, **key), "plan")
+    shown = cli(stopped(install, **key), "plan")
+    assert ("rollout of MachineDeployment w was stopped" in shown, shown.count("capi-rollout submit")) == (True, 1)
 
 
 @pytest.mark.parametrize("has_trigger", [True, False])

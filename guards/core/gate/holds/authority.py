@@ -8,6 +8,7 @@ from guards.core.gate.machines.accounting import gate_of, is_covered_by_override
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Ready
 from guards.core.poll import is_state_unknown
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.shared.messages.remedies import new_run_remedy, safe_remedy, suggest_rerun
@@ -49,7 +50,7 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
 
     is_named = any(machine.name in poll.parameters.repair_machines for machine in request.removal.machines)
     if poll.is_stopped(request.pool) and not is_named:
-        remedy = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
+        remedy = new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT)
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names

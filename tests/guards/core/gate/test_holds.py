@@ -112,7 +112,7 @@ STOPPED = {"run_state": {"workflow": WorkflowState(earlier_stop=Stop(scopes=(WOR
 
 
 @pytest.mark.parametrize(
-    ("named", "expected"), [("w-1", None), ("w-2", ("stopped", f"start a run if you want the rollout: {SUBMIT}"))]
+    ("named", "expected"), [("w-1", None), ("w-2", ("stopped", f"continue the rollout: {SUBMIT}"))]
 )
 def test_stopped_pool_gives_up_only_a_machine_that_an_operator_has_named(named, expected):
     check("w", {"w": BROKEN, "repairMachines": named} | STOPPED, expected)
