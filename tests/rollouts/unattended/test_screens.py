@@ -45,6 +45,7 @@ class WithoutAnApiServer(WithADaemonSet):
             owner = {"apiVersion": "v1", "kind": "Node", "name": node, "uid": node, "controller": True}
             for component in CONTROL_PLANE_COMPONENTS:
                 metadata = {"namespace": "kube-system", "name": f"{component}-{node}", "ownerReferences": [owner]}
+                metadata["annotations"] = {"kubernetes.io/config.mirror": "hash"}
                 if (component, node) != ("kube-apiserver", "cp-4"):
                     objects.append(pod(DRIVER, node) | {"metadata": metadata})
         return objects
@@ -117,6 +118,10 @@ def test_screens(install):
     if os.environ.get("UPDATE_GOLDEN") == "1":
         GOLDEN.write_text("\n".join(sections))
     assert "\n".join(sections) == GOLDEN.read_text()
+
+
+def test_explain_leads_with_the_missing_api_server(install):
+    assert cli(without_api_server(install), "explain").startswith("StaticPod kube-system/kube-apiserver has no pod")
 
 
 @pytest.mark.parametrize("play", [stopped_between_machines, stopped_before_a_commit, stopped_midway])
