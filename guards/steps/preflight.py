@@ -101,7 +101,10 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
         environment.journal.log_new_lines(poll.now, str(wait_reason))
         poller.wait(PREFLIGHT_POLL_INTERVAL)
+        was_initialized = poll.snapshot.cluster.control_plane_initialized
         poll = build_poll(poll.run_state, poller.poll(), parameters)
+        if poll.snapshot.cluster.control_plane_initialized and not was_initialized:
+            is_request_recorded = False  # a triggered run has recorded none so far, so no stop would bind it
 
 
 def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:

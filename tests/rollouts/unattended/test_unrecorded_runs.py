@@ -3,7 +3,10 @@
 import pytest
 
 from guards.kube.lease.requests import read_request_record
+from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS, Installation
+from tests.rollouts.unattended.recipes import with_and_without_key
+from tests.support.simulator.extra_faults import recover
 
 pytestmark = pytest.mark.thorough
 
@@ -78,3 +81,27 @@ def test_the_event_in_the_middle_of_a_restore_lifts_no_stop(install):
     site.live(2 * PASS)
     assert site.removed == ["cp-1"]
     assert not site.automatic_runs
+
+
+@with_and_without_key
+def test_an_event_whose_preflight_outwaits_a_restore_lifts_no_stop(install, key):
+    site = install("all", kind=Restorable, **key)
+    site.push("cp")
+    site.until_removed().stop()
+    site.live(PASS)
+    faults.not_ready(site, "cp-2")
+    site.live(3 * PASS)
+    faults.not_ready(site, "w-1")
+    faults.not_ready(site, "w-2")
+    site.restore_with_new_uids()
+    site.has_status = False
+    site.send_event()
+    site.live(30)
+    run = site.active  # its preflight waits for the machines to come back
+
+    site.has_status = True
+    for name in ("cp-2", "w-1", "w-2"):
+        recover(site, name)
+    site.live(2 * PASS)
+    assert site.removed == ["cp-1"]
+    assert run.sentence.startswith("superseded")
