@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.exits import Exit
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.recipes import (
@@ -166,3 +167,17 @@ def test_a_machine_that_is_down_at_a_quiet_stop_pages_at_the_next_pass(install):
     site.stop()
     site.live(2 * PASS)
     assert ["cp-4 is unavailable" in text for text in pages(site, since)] == [True]
+
+
+def test_a_stop_pages_for_a_machine_that_is_down_if_the_backstop_has_no_work_to_announce(install):
+    site = install(**KEY)
+    site.push_replicas("w", 3)
+    site.live(until=lambda: len(site.machines()) == 6 and site.converged)
+    run = site.submit()
+    site.live(5)
+    faults.not_ready(site, "cp-1")
+    site.live(100)
+    run.record.body["spec"]["shutdown"] = "Stop"
+    run._end("stop", "Failed", f"main: Error (exit code {Exit.INTERRUPTED:d}): interrupted", has_report=True)
+    site.live(3 * PASS)
+    assert len(pages(site)) == 1

@@ -5,6 +5,7 @@ A person has chosen the stop, often as one step of a recipe. So it pages only if
 
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll, find_unavailable_machines
+from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.stopping import MADE_WAY_KEY, has_failed_to_start, only_waits
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Result
@@ -24,7 +25,8 @@ def is_quiet_stop(poll: Poll | None, result: Result) -> bool:
         if not (is_settled and only_waits(poll, record)):
             return False
     # Whoever stops a run this moment is attending to the cluster, as before a repair. Later, nobody may be.
-    return result.exit is Exit.INTERRUPTED or is_whole_but_for_maintenance(poll)
+    # The backstop then pages for a machine that stays down, but only while work is left.
+    return (result.exit is Exit.INTERRUPTED and has_work_left(poll)) or is_whole_but_for_maintenance(poll)
 
 
 def is_whole_but_for_maintenance(poll: Poll) -> bool:
