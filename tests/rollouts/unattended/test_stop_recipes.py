@@ -181,3 +181,17 @@ def test_a_stop_pages_for_a_machine_that_is_down_if_the_backstop_has_no_work_to_
     run._end("stop", "Failed", f"main: Error (exit code {Exit.INTERRUPTED:d}): interrupted", has_report=True)
     site.live(3 * PASS)
     assert len(pages(site)) == 1
+
+
+@pytest.mark.parametrize(("automatic_runs", "count"), [("trigger", 1), ("continue", 0)])
+def test_a_stop_itself_pages_for_a_machine_that_is_down_if_no_backstop_will(install, automatic_runs, count):
+    site = install(**KEY, **APPROVAL, automaticRuns=automatic_runs)
+    site.push("cp", "w")
+    site.live(until=lambda: site.active and site.active.suspension)
+    site.live(120)
+    faults.not_ready(site, "cp-4")
+    site.live(120)
+    since = site.seconds
+    site.stop()
+    site.live(60)
+    assert len(pages(site, since)) == count

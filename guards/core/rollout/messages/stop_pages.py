@@ -10,6 +10,9 @@ from guards.core.rollout.rules.stopping import MADE_WAY_KEY, has_failed_to_start
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.parameters import AutomaticRuns
+
+_WITHOUT_BACKSTOP = (AutomaticRuns.UNKNOWN, AutomaticRuns.NONE, AutomaticRuns.TRIGGER)
 
 
 def is_quiet_stop(poll: Poll | None, result: Result) -> bool:
@@ -26,7 +29,8 @@ def is_quiet_stop(poll: Poll | None, result: Result) -> bool:
             return False
     # Whoever stops a run this moment is attending to the cluster, as before a repair. Later, nobody may be.
     # The backstop then pages for a machine that stays down, but only while work is left.
-    return (result.exit is Exit.INTERRUPTED and has_work_left(poll)) or is_whole_but_for_maintenance(poll)
+    is_watched = poll.parameters.automatic_runs not in _WITHOUT_BACKSTOP and has_work_left(poll)
+    return (result.exit is Exit.INTERRUPTED and is_watched) or is_whole_but_for_maintenance(poll)
 
 
 def is_whole_but_for_maintenance(poll: Poll) -> bool:
