@@ -234,13 +234,18 @@ def stop(
     target = which.resolve_target()
     with which.connect() as client:
         situation = create_reader(client, target).poll()
-        finishes_machine = after_machine and may_have_machine_to_finish(situation)
-        lines = stop_after_machine(client, situation) if finishes_machine else stop_now(client, situation)
+        error = None
+        if after_machine and may_have_machine_to_finish(situation):
+            lines = stop_after_machine(client, situation)
+        else:
+            is_recorded, lines = stop_now(client, situation)
+            if situation.active_run is None:
+                error = no_active_run_error(situation, is_recorded=is_recorded)
 
     for line in lines:
         typer.echo(with_invoked_name(line))
-    if situation.active_run is None and not finishes_machine:
-        raise no_active_run_error(situation)
+    if error:
+        raise error
 
 
 def _report_pause(message: str) -> None:

@@ -16,10 +16,12 @@ from typing import NamedTuple
 from guards.core.explain.new_machines import may_come_up
 from guards.core.explain.overdue import remedies_for_wait, undo_hook_remedies
 from guards.core.gate.commands import describe_machines
+from guards.core.gate.machines.health import is_down
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
-from guards.core.poll import Poll
+from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.rollout.tracking.attention import may_need_operator
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.wording import join_truncated
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
 from guards.shared.messages.sentences import as_sentence
@@ -214,6 +216,9 @@ def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Re
     remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
     if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
         remedies += _inspection_remedies(situation, _errors_and_warnings(notices))
+    poll = situation.poll
+    if any(is_down(machine, poll) for machine in find_unavailable_machines(poll.snapshot)):
+        remedies.sort(key=lambda remedy: remedy.text.endswith(CONTINUE_ROLLOUT_TEXT))  # the machine comes first
     return remedies
 
 

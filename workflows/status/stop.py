@@ -60,14 +60,14 @@ from workflows.terminal.problem import CommandError
 _MAX_STEP_LENGTH = 500
 
 
-def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
-    """Stop the rollout at once, and return the lines to print.
+def stop_now(cluster: ManagementCluster, situation: Situation) -> tuple[bool, list[str]]:
+    """Stop the rollout at once. Return whether a stop was recorded, and the lines to print.
 
     This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
     """
     poll = situation.poll
     if situation.active_run is None and not has_work_left(poll) and not poll.parameters.stop_until_submit:
-        return list(_describe_needless_stop(situation))
+        return False, list(_describe_needless_stop(situation))
 
     is_recorded, lines = _record_stop(cluster, situation)
     automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
@@ -82,7 +82,7 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     if can_finish_machine(situation) and not situation.manually_queued_runs:
         finish_command = cli_command("stop", situation, "--after-machine")
         lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
-    return [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
+    return is_recorded, [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
 
 
 def _describe_needless_stop(situation: Situation) -> Iterator[str]:
@@ -109,9 +109,11 @@ def _ways_to_outlast_a_commit(situation: Situation) -> Iterator[str]:
         yield f"  {kubectl(poll, f'annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}=stopped')}"
 
 
-def no_active_run_error(situation: Situation) -> CommandError:
+def no_active_run_error(situation: Situation, *, is_recorded: bool) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
-    return CommandError(Exit.REFUSED, f"{cluster_name} has no active run. Next: capi-rollout runs")
+    outcome = "but the stop is recorded" if is_recorded else "and this command has recorded no stop"
+    message = f"{cluster_name} has no active run to end, {outcome}. Next: {cli_command('status', situation)}"
+    return CommandError(Exit.REFUSED, message)
 
 
 def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool, list[str]]:

@@ -6,6 +6,7 @@ Nothing here runs a command. A function returns either a command line, or a `Rem
 import json
 import shlex
 from collections.abc import Iterable
+from dataclasses import replace
 
 from guards.core.model import Machine, Pool, Reference
 from guards.core.poll import Poll
@@ -45,6 +46,11 @@ def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowled
     """Return the command for another run, which has this run's scope unless `scope` is given."""
     rerun_flags = format_rerun_flags(poll.parameters, scope, acknowledge=acknowledge)
     return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
+
+
+def submit_after_stop(poll: Poll) -> str:
+    """Return the command for the run after one that a stop ends. That is no failure, so a retry adds no flag."""
+    return submit(replace(poll, parameters=poll.parameters.model_copy(update={"repair_machines": ()})))
 
 
 def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:

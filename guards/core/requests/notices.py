@@ -24,6 +24,7 @@ from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import findings_with_start
 from guards.core.explain.remedies import offered_repair_runs
+from guards.core.explain.stopped_pools import without_ordinary_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import describe_owed
 from guards.core.gate.machines.health import is_down
@@ -249,7 +250,10 @@ def waiting_work_notice(
         next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
     causes = (*problems, *_refusal_causes(next_run))
-    findings = findings_with_start(poll, predict_start(poll, record, lease_state), (finding, *next_run.findings))
+    findings = (finding, *next_run.findings)
+    if is_stopped and problems:  # ending the stop must not pass for the remedy of a machine
+        findings = tuple(map(without_ordinary_run, findings))
+    findings = findings_with_start(poll, predict_start(poll, record, lease_state), findings)
     is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
     return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
 

@@ -73,7 +73,7 @@ def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(instal
     site.stop()
     site.live(120)
     retry = remedy_with(site, "--machine cp-4")
-    assert "gets the stopped spec" in retry["text"]
+    assert "with the stopped change unless" in retry["text"]
     follow(site, retry)
     assert "[stopped]" in settle(site).sentence
     site.live(2 * PASS)

@@ -119,10 +119,10 @@ def test_advice_for_a_broken_host_is_the_repair(install, key, pool, source):
     site.live(HOUR)
     if source == "explain":
         remedy = remedy_with(site, " submit ")
-        assert "gets the stopped spec" in remedy["text"]
+        assert "with the stopped change unless" in remedy["text"]
         follow(site, remedy)
     else:
-        assert "gets the stopped spec" in site.messages[told].text
+        assert "with the stopped change unless" in site.messages[told].text
         type_in(site, next(command for command in site.messages[told].commands if " submit " in command))
     site.live(HOUR)
     assert site.removed == [f"{pool}-1", f"{pool}-2"]

@@ -17,6 +17,7 @@ from dataclasses import replace
 from guards.core.explain.gate_summary import report_gate_state
 from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import offered_repair_runs, suggest_remedies
+from guards.core.explain.stopped_pools import pools_held_by_stop
 from guards.core.explain.unused_permits import unused_permit_findings
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
 from guards.core.gate.conditions.preconditions import is_precondition_wait
@@ -77,6 +78,8 @@ def _pool_plan_notices(
     """Yield which machine of the pool goes next, or why the pool is held."""
     if finding.rule == "suspended":  # it has its own notice
         return
+    if finding.rule == "approval" and situation.active_run is None and pool_plan.pool in pools_held_by_stop(poll):
+        return  # no run asks for it
     if finding.rule == "strategy":
         yield from _strategy_notices(poll, pool_plan, finding)
     elif pool_plan.allowed_removals:

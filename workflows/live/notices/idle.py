@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
+from guards.core.explain.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -101,6 +102,8 @@ def _held_rollout_notice(
             impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
             details.append(impact)
             break
+    if released := [str(pool) for remedy in submit_remedies for pool in pools_released_by(situation.poll, remedy)]:
+        impact += f" That run ends the stop, and rolls out {join_truncated(released)}."
     return Insight(
         level=Level.WARNING,
         what=message,

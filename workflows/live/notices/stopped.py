@@ -12,6 +12,7 @@ outcome but no request record, so the two can be about different runs.
 from collections.abc import Iterator
 
 from guards.core.explain.remedies import offered_repair_runs
+from guards.core.gate.commands import explain_remedy
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
@@ -73,11 +74,13 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
     if not situation.active_run and are_all_available(poll) and (stop_text or not has_work_left(poll)):
         command = continue_command(situation) if stop_text else submit_command(situation)
         remedies = (new_run_remedy(command, text=text),)
+    elif not situation.active_run and stop_text:
+        remedies = (*_repair_runs(situation), explain_remedy(poll))
     yield Insight(
         level=Level.WARNING if remedies and (stop_text or holds_commits) else Level.INFO,
         rule="stopped",
         what=message,
-        impact=f"To {text}:" if remedies else "",
+        impact=_introduce(remedies),
         headline="The rollout was stopped",
         remedies=remedies,
     )
@@ -116,16 +119,26 @@ def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
     # If the run has failed, the notice about that failure gives the remedies.
     has_failed = failure is not None and not failure.result.is_stop
     remedies = () if has_failed else remedies_after_stop(situation)
-    choices = ", or to ".join(remedy.text for remedy in remedies)
     return Insight(
         level=Level.WARNING if is_gated else Level.INFO,
         rule="stopped",
         what="; ".join(details),
-        impact=f"To {choices}:" if remedies else "",
+        impact=_introduce(remedies),
         headline=headline,
         details=details,
         remedies=remedies,
     )
+
+
+def _introduce(remedies: tuple[Remedy, ...]) -> str:
+    choices = ", or to ".join(remedy.text for remedy in remedies)
+    return f"To {choices}:" if remedies else ""
+
+
+def _repair_runs(situation: Situation) -> list[Remedy]:
+    if not are_all_pools_gated(situation.poll.snapshot):
+        return []
+    return [repair for repair in offered_repair_runs(situation.poll) if not repair.is_last_resort]
 
 
 def finishable_replacements(situation: Situation) -> list[Replacement]:
@@ -164,9 +177,7 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     continue_rollout = new_run_remedy(continue_command(situation), text=text)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
-    repairs = []
-    if are_all_pools_gated(situation.poll.snapshot):
-        repairs = [repair for repair in offered_repair_runs(situation.poll) if not repair.is_last_resort]
+    repairs = _repair_runs(situation)
 
     if can_finish_machine(situation):
         finish_machine = safe_remedy(FINISH_MACHINE_TEXT, cli_command("stop", situation, "--after-machine"))

@@ -16,6 +16,7 @@ from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
+from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
 from guards.core.verdict import Result
 from guards.kube.fields import get_label
@@ -121,7 +122,9 @@ def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:
 
 
 def build_time_left(situation: Situation) -> TimeLeft | None:
-    """Return None if nothing is left or there is no estimate."""
+    """Return None if nothing is left, a stop holds all of it, or there is no estimate."""
+    if situation.active_run is None and is_all_work_stopped(situation.poll, situation.request_record):
+        return None
     estimate = estimate_time_left(situation.poll, situation.pool_timings)
     if estimate is None:
         return None

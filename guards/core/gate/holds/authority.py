@@ -50,7 +50,7 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
 
     is_named = any(machine.name in poll.parameters.repair_machines for machine in request.removal.machines)
     if poll.is_stopped(request.pool) and not is_named:
-        remedy = new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT)
+        remedy = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names

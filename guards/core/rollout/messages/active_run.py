@@ -71,12 +71,28 @@ def current_notifications(
 
 
 def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
-    if pools := unpaused_rolling_pools(poll.snapshot):
-        text = describe_changes(poll) or f"Cluster API is replacing machines of {join_truncated(map(str, pools))}."
+    if text := _describe_start(poll):
         for finding in verdict.findings:
             if finding.rule == "credential":
                 text += f" Warning: {finding}"
         yield build_message(poll.parameters, poll.now, NotificationEvent.STARTED, lead=text)
+
+
+def _describe_start(poll: Poll) -> str:
+    """Say what the run replaces, which a stopped pool is no part of. Empty until a rollout is under way."""
+    rolling = unpaused_rolling_pools(poll.snapshot)
+    if not rolling:
+        return ""
+    if poll.parameters.repair:
+        return "This repair run replaces only machines that are down."
+
+    parts = []
+    released = [str(pool) for pool in rolling if not poll.is_stopped(pool)]
+    if poll.parameters.repair_machines and len(released) < len(rolling):
+        parts.append(f"This run retries {join_truncated(poll.parameters.repair_machines)}, and keeps the stop.")
+    if released:
+        parts.append(describe_changes(poll) or f"Cluster API is replacing machines of {join_truncated(released)}.")
+    return " ".join(parts)
 
 
 def _remediation_messages(poll: Poll, acts: Iterable[RemediationRecord]) -> Iterator[Message]:

@@ -57,7 +57,7 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
     text = "; ".join((gist, *details))
     if records and queued_runs:
         return _made_way_finding(poll, Finding("stopped", text, gist=gist))
-    continue_rollout = new_run_remedy(commands.submit(poll), text=CONTINUE_ROLLOUT_TEXT)
+    continue_rollout = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
     return Finding("stopped", text, remedies=(continue_rollout,), gist=gist)
 
 
