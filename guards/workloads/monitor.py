@@ -132,8 +132,10 @@ class WorkloadMonitor:
         result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters))
         recreated_at = previous.recreated_at if previous else None
         # An error counts as a recreation too, because the next reading no longer knows the pods.
-        if previous and _crashing_pods(previous) and self._read(partial(_is_any_recreated, reading=previous)):
-            recreated_at = self.clock.now()
+        if previous and _crashing_pods(previous):
+            was_recreated = self._read(partial(_is_any_recreated, reading=previous))
+            if was_recreated:
+                recreated_at = self.clock.now()
 
         now = self.clock.now()
         reading = ComparisonReading(read_at=now, same_result_since=now, recreated_at=recreated_at)
