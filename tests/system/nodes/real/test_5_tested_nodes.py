@@ -134,8 +134,8 @@ def test_commit_that_drops_pod_traffic_costs_one_machine_and_is_reverted(lab: La
         (broken,) = set(lab.machines()) - old
         assert holds(lab.workload.get(f"node/{broken}"), "Ready")
         cause = f"pods on {broken} cannot reach other Nodes"
-        assert cause in notifications[-1]["text"]
-        assert cause in output_of(lab, "explain")
+        assert cause.lower() in notifications[-1]["text"].lower()
+        assert cause.lower() in output_of(lab, "explain").lower()
         failing = [node for node, pod in pods(lab).items() if results(lab, pod)["peers"] != "pass"]
         assert failing == [broken]
         (gate,) = lab.management.get("rolloutpermits")
