@@ -51,7 +51,7 @@ class HostStep(ApiServer):
         lease_state, _ = self.session.lock.read_without_acquiring()
         return list(lease_state.run_state.freed_hosts.values()) if lease_state.run_state else []
 
-    def log_line(self, _now, text):
+    def log_line(self, _now, text, _event=None):
         self.lines.append(str(text))
 
     def find_storage_risks(self, _context, _poll, _host):

@@ -38,7 +38,7 @@ def listed(simulation: Simulation, kind: Kind, namespace: str = NAMESPACE, label
 def test_requests_beyond_the_rbac_permissions_of_the_step_pods_are_forbidden() -> None:
     simulation = Simulation()
     with pytest.raises(Forbidden, match='cannot list resource "workflows"'):
-        listed(simulation, WORKFLOW, "argo")
+        listed(simulation, WORKFLOW, "kube-system")
     with pytest.raises(Forbidden, match='in the namespace "kube-system"'):
         listed(simulation, MACHINE, "kube-system")
     with pytest.raises(Forbidden, match="cannot watch"):

@@ -88,6 +88,7 @@ def test_doctor_reports_no_problem_if_the_configured_hooks_are_installed(run: Ru
     assert [line.split()[1] for line in run("doctor").stdout.splitlines() if line[0] not in "✔ "] == [
         "connection",
         "workloads",
+        "node-test",
         "undrained",
         "notify",
         "backstop",
