@@ -16,7 +16,7 @@ from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
 from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE
 from guards.workloads.node_tests import NodeTestOutcome, read_node_tests
-from guards.workloads.reader import KINDS, WorkloadReader
+from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader
 from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
 
@@ -38,9 +38,9 @@ def survey_node_tests(client: Client, site: Site) -> dict[str, NodeTestSurvey]:
 
     def survey(cluster: Cluster) -> NodeTestSurvey:
         workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        sessions = partial(workload.session, KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS)
         try:
-            with workload.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as reader:
-                return _read_survey(reader, client, is_enabled=bool(site.node_test_image_of(cluster)))
+            return _read_survey(sessions, client, is_enabled=bool(site.node_test_image_of(cluster)))
         except (KubeError, OSError, UnusableCredential, ValueError) as error:
             return NodeTestSurvey(read_error=str(error))
 
@@ -50,17 +50,18 @@ def survey_node_tests(client: Client, site: Site) -> dict[str, NodeTestSurvey]:
     return dict(zip(names, surveys, strict=True))
 
 
-def _read_survey(reader: Client, clock: Clock, *, is_enabled: bool) -> NodeTestSurvey:
-    daemon_sets = reader.list(KINDS["DaemonSet"], NAMESPACE, ANY_LABELS, dict)
-    daemon_set = next((found for found in daemon_sets if get_str(found, "metadata", "name") == DAEMON_SET), None)
-    if daemon_set is None or not is_enabled:
-        return NodeTestSurvey(daemon_set)
+def _read_survey(sessions: SessionFactory, clock: Clock, *, is_enabled: bool) -> NodeTestSurvey:
+    with sessions() as reader:
+        daemon_sets = reader.list(KINDS["DaemonSet"], NAMESPACE, ANY_LABELS, dict)
+        daemon_set = next((found for found in daemon_sets if get_str(found, "metadata", "name") == DAEMON_SET), None)
+        if daemon_set is None or not is_enabled:
+            return NodeTestSurvey(daemon_set)
+        nodes = reader.list(NODE, CLUSTER_WIDE, "kubernetes.io/os=linux", _creation_and_name_if_ready)
 
-    nodes = reader.list(NODE, CLUSTER_WIDE, "kubernetes.io/os=linux", _creation_and_name_if_ready)
     newest_first = sorted(filter(None, nodes), reverse=True)
     names = sorted(name for _, name in newest_first[:MAX_NODES])
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        outcomes = list(threads.map(partial(_read_node, reader, clock), names))
+        outcomes = list(threads.map(partial(_read_node, sessions, clock), names))
     return NodeTestSurvey(daemon_set, len(newest_first), dict(zip(names, outcomes, strict=True)))
 
 
@@ -71,5 +72,7 @@ def _creation_and_name_if_ready(node: Object) -> tuple[str, str] | None:
     return None
 
 
-def _read_node(reader: Client, clock: Clock, name: str) -> dict[NodeTest, NodeTestOutcome]:
-    return read_node_tests(WorkloadReader(reader, clock.now() + clock.server_ahead()), name)
+def _read_node(sessions: SessionFactory, clock: Clock, name: str) -> dict[NodeTest, NodeTestOutcome]:
+    # Each thread needs its own client, which would reject a list that overtakes another as stale.
+    with sessions() as reader:
+        return read_node_tests(WorkloadReader(reader, clock.now() + clock.server_ahead()), name)
