@@ -81,6 +81,6 @@ def test_the_advice_while_a_successor_is_down(install, ending):
     advice = " ".join(site.notices[-1].commands)
     assert site.notices[-1].urgent
     assert ("--after-machine" in advice) == (ending == "stop")
-    assert ending != "stop" or "submit" in advice
+    assert ending != "stop" or ("explain" in advice and "submit" not in advice)  # a run would end the stop
     assert "--acknowledge" not in advice
     assert "available again" not in site.notices[-1].text

@@ -151,7 +151,7 @@ def test_hold_lasts_across_a_stop_a_new_commit_and_another_waiver(fault):
     lab = workers()
     waiver = fault(lab)
     lab.run(2 * MINUTE)
-    lab.change(lab.commit, "w", seconds=A_WHILE, waive=f"{waiver}x,workload/{NAMESPACE}/api")
+    lab.change(lab.commit, "w", seconds=A_WHILE, waive=f"workload/taint/other,workload/{NAMESPACE}/api")
     lab.assert_held(["w-1"], waiver)
 
 

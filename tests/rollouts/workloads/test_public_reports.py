@@ -37,7 +37,7 @@ def test_kernel_that_breaks_vxlan_costs_one_machine(pools):
     lab.apps.is_cut_off = is_upgraded
     assert cost(lab) == []
     successor = "cp-4" if "cp" in pools else "w-6"
-    assert f"pods on {successor} cannot reach other Nodes" in lab.advice()
+    assert f"Pods on {successor} cannot reach other Nodes" in lab.advice()
 
 
 @pytest.mark.parametrize(
