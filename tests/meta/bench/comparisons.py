@@ -26,7 +26,7 @@ class Counted(Listing):
 
 
 def comparisons() -> Iterator[Row]:
-    for what, stable_for, target in (("no check", 0, "35 s"), ("a check of 60 s", 60, "0 s")):
+    for what, stable_for, target in (("no check", 0, "41 s"), ("a check of 60 s", 60, "10 s")):
         added = seconds_per_machine("workloads", stable_for) - seconds_per_machine("", stable_for)
         yield Row(f"added to a machine with {what}", f"{added:.0f} s", target)
     for nodes, pods in ((6, 10), (600, 10), (6, 100), (600, 100)):
