@@ -225,8 +225,9 @@ def waiting_work_notice(
 
     # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
     is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
-    if is_stopped:  # only a person continues what a stop holds
-        is_new_change = not is_all_work_stopped(poll, record)
+    if is_stopped:  # a person continues the rollout that was stopped, but a later commit still has its turn
+        is_same_rollout = record.request is not None and are_specs_unchanged(record.request, poll.snapshot)
+        is_new_change = not (is_same_rollout and is_all_work_stopped(poll, record))
     awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
     is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
     if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:

@@ -74,7 +74,12 @@ def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_
         site.live(3 * PASS)
         assert len(site.messages) == told + 1
     assert (site.removed, pages(site)) == ([], [])
-    type_in(site, site.messages[-1].commands[0])
+    if has_trigger:
+        command = site.messages[-1].commands[0]
+    else:  # the commit waits for the cluster's turn, which no notification may skip
+        assert ("explain" in site.messages[-1].text, "submit" in site.messages[-1].text) == (True, False)
+        command = remedy_with(site, "submit")["command"]
+    type_in(site, command)
     assert (settle(site).exit, site.converged) == (0, True)
 
 
