@@ -11,7 +11,7 @@ from guards.core.gate.conditions.whole_cluster import is_whole_cluster_wait, nee
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import PoolGatePlan, plan, waits_of_removal
 from guards.core.gate.replacements.baselines import build_comparison, find_stored_baseline, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.cluster_baseline import lacks_baseline, renewed_baseline, rollout_baseline
@@ -52,12 +52,11 @@ def _is_survey_due(poll: Poll) -> bool:
 
     for turn in plan(poll):
         for removal in turn.removals:
-            waits = [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]
+            waits = waits_of_removal(turn, removal)
             if any(map(is_whole_cluster_wait, waits)):
                 return True
-            is_next = (
-                all(wait.rule in ("baseline", "hook") for wait in waits) if waits else removal in turn.allowed_removals
-            )
+            awaits_only_reads_and_hooks = bool(waits) and all(wait.rule in ("baseline", "hook") for wait in waits)
+            is_next = awaits_only_reads_and_hooks or (not waits and removal in turn.allowed_removals)
             if is_next and needs_survey(poll, turn.pool, removal):
                 return True
     return False
@@ -78,7 +77,7 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
 
 def _may_go_soon(poll: Poll, turn: PoolGatePlan, removal: Removal) -> bool:
     """Return whether the removal is allowed, or has only waits that are expected to end shortly."""
-    waits = [wait for wait in turn.waits if wait.delayed_machines_text == removal.key]
+    waits = waits_of_removal(turn, removal)
     if not waits:
         return removal in turn.allowed_removals
 

@@ -33,7 +33,7 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import PoolGatePlan, is_in_step, plan
+from guards.core.gate.plan import PoolGatePlan, is_in_step, plan, waits_of_removal
 from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.gate.replacements.hooks import (
     are_after_hooks_due,
@@ -49,7 +49,7 @@ from guards.core.replacements import Replacement
 from guards.core.rollout.hook_calls import encode_after_call, encode_before_calls
 from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.rules.waiting import has_work_or_open_replacements
-from guards.core.rollout.tracking.preparations import is_removable_now, waits_of_removal, with_preparations
+from guards.core.rollout.tracking.preparations import is_removable_now, with_preparations
 from guards.core.rounds import Round
 from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase, select_hook_names

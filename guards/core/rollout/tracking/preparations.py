@@ -20,9 +20,8 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
-from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan, waits_of_removal
 from guards.core.gate.replacements.baselines import find_baseline
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import blame_key, find_hook_run, find_open_round
@@ -233,11 +232,6 @@ def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
                 return [Wait(pool_plan.blocking_finding.rule, pool_plan.blocking_finding.text)]
             return []
     return []
-
-
-def waits_of_removal(pool_plan: PoolGatePlan, removal: Removal) -> list[Wait]:
-    """Return the waits that delay this removal. A wait refers to a removal by its key: its machines' names."""
-    return [wait for wait in pool_plan.waits if wait.delayed_machines_text == removal.key]
 
 
 def is_removable_now(poll: Poll, machine: str) -> bool:
