@@ -5,23 +5,47 @@ import re
 import sys
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 from packaging.tags import platform_tags
 
+_CODE_OR_LINK = re.compile(r"(?P<ticks>`+).*?(?P=ticks)|(?P<image>!\[[^\]]*)?\]\((?P<address>[^\s)]+)", re.DOTALL)
+"""Markdown code, which must stay as it is, or an inline link or image up to the end of its address."""
 
-class Dependencies(MetadataHookInterface):
+
+class Metadata(MetadataHookInterface):
+    def update(self, metadata: dict[str, Any]) -> None:
+        metadata["dependencies"] = _installable(metadata["dependencies"])
+        files_url = os.environ.get("CAPI_ROLLOUT_FILES_URL")  # set by scripts/release
+        if files_url:
+            text = Path(self.root, metadata["readme"]).read_text(encoding="utf-8")
+            metadata["readme"] = {"content-type": "text/markdown", "text": with_absolute_links(text, files_url)}
+
+
+def _installable(dependencies: list[str]) -> list[str]:
     """Leave the CEL library out of the dependencies on a Linux for which it has no wheel, such as Alpine.
 
     Environment markers cannot tell musl from glibc. An installation from git builds on the target machine, so the build
     can. A wheel or sdist keeps the dependencies of the machine that built it.
     """
+    has_wheel = sys.platform != "linux" or any(tag.startswith("manylinux_2_28_") for tag in platform_tags())
+    return [each for each in dependencies if has_wheel or not each.startswith("cel-expr-python")]
 
-    def update(self, metadata: dict[str, Any]) -> None:
-        has_wheel = sys.platform != "linux" or any(tag.startswith("manylinux_2_28_") for tag in platform_tags())
-        listed = metadata["dependencies"]
-        metadata["dependencies"] = [each for each in listed if has_wheel or not each.startswith("cel-expr-python")]
+
+def with_absolute_links(markdown: str, files_url: str) -> str:
+    """Point relative links and images at `files_url`, where GitHub shows the files. PyPI would look for them on PyPI."""
+
+    def rewrite(match: re.Match[str]) -> str:
+        address = urlsplit(match["address"] or "")
+        if address.scheme or not address.path:
+            return match[0]
+        if match["image"]:
+            return f"{match['image']}]({files_url}/{match['address']}?raw=true"
+        return f"]({files_url}/{match['address']}"
+
+    return _CODE_OR_LINK.sub(rewrite, markdown)
 
 
 class ReleasedImage(BuildHookInterface):

@@ -6,9 +6,25 @@ on:
 permissions: {}
 concurrency: {group: release, cancel-in-progress: false}
 jobs:
+  earlier: # "Re-run all jobs" must not build a published version again
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    permissions: {contents: read}
+    outputs: {wheel: "${{ steps.find.outputs.wheel }}"}
+    steps:
+      - name: find the wheel of an earlier attempt
+        id: find
+        run: |
+          wheel=$(gh api --paginate "repos/$GITHUB_REPOSITORY/releases" \
+            --jq '.[] | select(.tag_name == env.GITHUB_REF_NAME) | .assets[].name | select(endswith(".whl"))')
+          echo "wheel=$wheel" >> "$GITHUB_OUTPUT"
+        env: {GH_TOKEN: "${{ github.token }}"}
   release:
+    needs: earlier
+    if: needs.earlier.outputs.wheel == ''
     runs-on: ubuntu-24.04
     timeout-minutes: 30
+    outputs: {pypi: "${{ steps.pypi.outcome }}"}
     permissions:
       contents: write # the release
       packages: write # the image
@@ -23,12 +39,8 @@ jobs:
         with: {python-version: "3.11"}
       - name: check the version and extract the release notes
         run: scripts/notes "${GITHUB_REF_NAME#v}" > "$RUNNER_TEMP/notes.md"
-      - name: manual
+      - name: check that the manual builds
         run: scripts/site
-        env:
-          SITE_URL: https://${{ github.repository_owner }}.github.io/${{ github.event.repository.name }}/
-      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
-        with: {path: build/site}
       - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
       - name: image, wheel and sdist
         id: image
@@ -71,17 +83,31 @@ jobs:
           subject-digest: ${{ steps.image.outputs.digest }}
           sbom-path: dist/image.spdx.json
       - name: PyPI
+        id: pypi
         run: scripts/release publish --trusted-publishing always --check-url https://pypi.org/simple/
       - name: release
         run: gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "$GITHUB_REF_NAME" --notes-file "$RUNNER_TEMP/notes.md"
         env: {GH_TOKEN: "${{ github.token }}"}
-  manual:
-    needs: release
+  manual: # builds its own artifact, because one from an earlier attempt expires after a day
+    needs: [earlier, release]
+    if: ${{ !cancelled() && (needs.earlier.outputs.wheel != '' || needs.release.outputs.pypi == 'success') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     environment: github-pages
     permissions:
+      contents: read # the pages
       pages: write # the site
       id-token: write # to prove that this workflow built it
     steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with: {python-version: "3.11"}
+      - run: scripts/site
+        env:
+          SITE_URL: https://${{ github.repository_owner }}.github.io/${{ github.event.repository.name }}/
+      # The artifacts of earlier attempts remain, and deploy-pages refuses two of the same name.
+      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+        with: {path: build/site, name: "manual-${{ github.run_attempt }}"}
       - uses: actions/deploy-pages@cd2ce8fcbc39b97be8ca5fce6e763baed58fa128 # v5.0.0
+        with: {artifact_name: "manual-${{ github.run_attempt }}"}

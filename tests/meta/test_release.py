@@ -1,16 +1,21 @@
 """The release process: pinned GitHub Actions, and release notes that match the version."""
 
+import os
 import re
 import runpy
 import shutil
 import subprocess
 import sys
 import tomllib
+import zipfile
+from email import message_from_string
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 import yaml
+from markdown_it import MarkdownIt
 from packaging.requirements import Requirement
 
 from guards import __version__
@@ -32,6 +37,15 @@ def test_release_workflow_pushes_and_signs_the_image_before_it_publishes_the_whe
     steps = ("scripts/site", "cosign login", "release build", "cosign sign", "release publish", "deploy-pages")
     order = [text.index(each) for each in steps]
     assert order == sorted(order)
+
+
+def test_each_attempt_of_a_release_builds_and_deploys_a_manual_of_its_own() -> None:
+    """Artifacts outlive an attempt, but expire. If only failed jobs are repeated, the others keep their old number."""
+    jobs = yaml.safe_load((ROOT / ".github/workflows/release.yml").read_text())["jobs"]
+    inputs = {step.get("uses", "").partition("@")[0]: step.get("with") for step in jobs["manual"]["steps"]}
+    name = inputs["actions/upload-pages-artifact"]["name"]
+    assert "github.run_attempt" in name
+    assert inputs["actions/deploy-pages"] == {"artifact_name": name}
 
 
 def test_kubernetes_client_is_a_default_dependency_and_previously_released_pip_extras_still_exist() -> None:
@@ -93,6 +107,13 @@ def test_uv_lock_uses_only_pypi_and_agrees_with_pyproject_and_the_image_requirem
     assert image == [(name, locked[name]["version"]) for name, _ in image]
 
 
+def hatch_build(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
+    interface = SimpleNamespace(MetadataHookInterface=object, BuildHookInterface=object)  # only builds have hatchling
+    monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
+    monkeypatch.setitem(sys.modules, "hatchling.builders.hooks.plugin.interface", interface)
+    return runpy.run_path(str(ROOT / "hatch_build.py"))
+
+
 @pytest.mark.parametrize(
     ("platform", "tag", "has_cel"),
     [
@@ -105,12 +126,43 @@ def test_uv_lock_uses_only_pypi_and_agrees_with_pyproject_and_the_image_requirem
 def test_package_depends_on_cel_expr_python_only_on_platforms_that_have_a_wheel_for_it(
     platform: str, tag: str, has_cel: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    interface = SimpleNamespace(MetadataHookInterface=object, BuildHookInterface=object)  # only builds have hatchling
-    monkeypatch.setitem(sys.modules, "hatchling.metadata.plugin.interface", interface)
-    monkeypatch.setitem(sys.modules, "hatchling.builders.hooks.plugin.interface", interface)
     monkeypatch.setattr("packaging.tags.platform_tags", lambda: iter([tag]))
     monkeypatch.setattr(sys, "platform", platform)
-    hook, metadata = runpy.run_path(str(ROOT / "hatch_build.py"))["Dependencies"](), {"dependencies": DEPENDENCIES}
+    hook, metadata = hatch_build(monkeypatch)["Metadata"](), {"dependencies": DEPENDENCIES}
     hook.update(metadata)
     left_out = {Requirement(each).name for each in DEPENDENCIES if each not in metadata["dependencies"]}
     assert left_out == (set() if has_cel else {"cel-expr-python"})
+
+
+@pytest.mark.parametrize(
+    ("markdown", "expected"),
+    [
+        ("[a](docs/a.md#b) and [`c`](c.yaml)", "[a](URL/docs/a.md#b) and [`c`](URL/c.yaml)"),
+        ('[![a](a.png "A")](a.md)', '[![a](URL/a.png?raw=true "A")](URL/a.md)'),
+        ("[a](https://a.example/b) [c](#c) [d](mailto:d@a.example)", None),
+        ("`a[0](b)`\n\n```python\nc[`0`](d)\n```", None),
+    ],
+)
+def test_only_relative_links_and_images_are_rewritten_for_pypi(
+    markdown: str, expected: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert hatch_build(monkeypatch)["with_absolute_links"](markdown, "URL") == (expected or markdown)
+
+
+def addresses(markdown: str) -> list[str]:
+    return re.findall(r'(?:href|src)="([^"]*)"', MarkdownIt().enable("table").render(markdown))
+
+
+@pytest.mark.thorough
+def test_the_description_in_a_released_wheel_links_to_the_files_of_the_repository(tmp_path: Path) -> None:
+    files_url = "https://forge.example/owner/project/blob/v1/"
+    build = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--wheel-dir", tmp_path, ROOT]
+    subprocess.run(build, check=True, env=os.environ | {"CAPI_ROLLOUT_FILES_URL": files_url.rstrip("/")})
+    with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        metadata = message_from_string(wheel.read(f"capi_rollout-{__version__}.dist-info/METADATA").decode())
+
+    description = str(metadata.get_payload())
+    assert metadata["Description-Content-Type"] == "text/markdown"
+    assert f"{files_url}docs/install.md" in addresses(description)
+    assert [each for each in addresses(description) if not each.startswith(("https://", "#"))] == []
+    assert description.replace(files_url, "").replace("?raw=true", "") == (ROOT / "README.md").read_text()

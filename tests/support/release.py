@@ -67,7 +67,8 @@ def released(shell: Shell) -> Iterator[str]:
     cache = f"XDG_CACHE_HOME={shlex.quote(str(build.CACHE.parents[1]))}"
     with registry.serving(shell.home) as address:
         command = f"scripts/release build v{__version__} {address}/owner/guards --arch {debian.HOST}"
-        image = shell(f"{cache} {command}", "clone").stdout.strip()
+        forge = "GITHUB_SERVER_URL=https://forge.example GITHUB_REPOSITORY=owner/project"
+        image = shell(f"{cache} {forge} {command}", "clone").stdout.strip()
     with _index(shell) as url:
         shell(f"scripts/release publish --publish-url {url}/ --username any --password any", "clone")
         shell.variables["PIP_INDEX_URL"] = f"{url}/simple/"
