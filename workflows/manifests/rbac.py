@@ -153,7 +153,7 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
             )
             yield BoundRole(name, namespace, rules, service_account_names=(account,))
 
-    drill_rules = _read_only_rules(site, namespace)
+    drill_rules = _read_only_rules(site, namespace, _drill_provider_kinds(site, namespace))
     if any(map(site.enforces, site.clusters_in(namespace))):
         drill_rules += rbac_rules_for((ROLLOUT_PERMIT,), ("get",))
     yield BoundRole(DRILL_ACCOUNT, namespace, drill_rules, service_account_names=(DRILL_ACCOUNT,))
@@ -208,7 +208,7 @@ def _guards_account_roles(site: Site) -> Iterator[BoundRole]:
     yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, service_account_names=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
-        read_rules = _read_only_rules(site, namespace)
+        read_rules = _read_only_rules(site, namespace, _provider_kinds(site, namespace))
         for name, clusters in _split_into_roles(GUARDS_ACCOUNT, site.clusters_in(namespace)):
             rules = [*read_rules, *_guards_account_rules(site, clusters)]
             unique_rules = tuple(dict.fromkeys(rules))
@@ -245,16 +245,25 @@ def _provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
     return tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
 
 
+def _drill_provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
+    """A TalosConfig holds an admin credential, and only the drill of a Cluster in enforce mode reads one."""
+    kinds: list[Kind] = []
+    for cluster in site.clusters_in(namespace):
+        if adapter := site.adapter_of(cluster):
+            kinds += adapter.granted if site.enforces(cluster) else (adapter.kind,)
+    return tuple(kinds)
+
+
 def _machine_resources(site: Site, namespace: str) -> tuple[tuple[str, str], ...]:
     """Return the API group and plural of each kind of infrastructure machine in a namespace."""
     resources = [(kind.group, kind.plural) for kind in site.infrastructure_in(namespace)]
     return tuple(dict.fromkeys(resources))
 
 
-def _read_only_rules(site: Site, namespace: str) -> tuple[RbacRule, ...]:
+def _read_only_rules(site: Site, namespace: str, provider_kinds: tuple[Kind, ...]) -> tuple[RbacRule, ...]:
     """Return the rules for reading the Cluster API objects of a namespace."""
     machine_resources = _machine_resources(site, namespace)
-    rules = cluster_rbac_rules(machine_resources, leases=(), providers=_provider_kinds(site, namespace))
+    rules = cluster_rbac_rules(machine_resources, leases=(), providers=provider_kinds)
     return select_read_only_rules(rules)
 
 

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from ci.cluster.settings import ROOT
 from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
@@ -18,6 +19,7 @@ from guards.kube.rbac import (
     cluster_rbac_rules,
     select_read_only_rules,
 )
+from workflows.manifests.rbac import list_bound_roles
 from workflows.site import Site
 
 METAL = (("infrastructure.cluster.x-k8s.io", "metalmachines"),)
@@ -94,7 +96,7 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
         ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
-        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rbac_rules(DEV, ()))),
+        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rbac_rules(DEV, (), providers=(TALOS_CONTROL_PLANE,)))),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
         ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
         ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ())),
@@ -133,6 +135,24 @@ def test_only_remediator_service_account_may_delete_and_it_may_delete_only_machi
         if verb in ("delete", "deletecollection")
     }
     assert deletes == {("capi-rollout-remediator", "machines")}
+
+
+@pytest.mark.parametrize(("enforce", "drill"), [(True, {"drill"}), (False, set())])
+def test_security_page_names_the_accounts_that_read_talos_configs_and_no_other_account_may(
+    watch_site: Site, enforce: bool, drill: set[str]
+) -> None:
+    document = watch_site.model_dump(by_alias=True)
+    document |= {"enforce": enforce, "backstop": True, "serviceAccounts": ["guards", "submitter"]}
+    document["remediation"]["enabled"] = True
+    readers = {
+        account.removeprefix("capi-rollout-")
+        for role in list_bound_roles(Site.model_validate(document))
+        for account in role.service_account_names
+        if any(TALOS_CONFIG.plural in rule.resources for rule in role.rules)
+    }
+    assert readers == {"runner", "remediator", "backstop", "guards"} | drill
+    (disclosure,) = (line for line in (ROOT / "SECURITY.md").read_text().splitlines() if "| TalosConfigs" in line)
+    assert [account for account in readers if f"`{account}`" not in disclosure] == []
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])

@@ -48,7 +48,7 @@ TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (EVENT_SOURCE, RUNS): (),
     (BACKSTOP, CLUSTERS): backstop_rbac_rules(POLLED, LEASES, ()),
     (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
-    (DRILL, CLUSTERS): select_read_only_rules(cluster_rbac_rules(MACHINES, ())),
+    (DRILL, CLUSTERS): select_read_only_rules(cluster_rbac_rules(MACHINES, (), providers=(TALOS_CONTROL_PLANE,))),
     (DRILL, RUNS): DRILL_RULES,
 }
 TALOS = f"/apis/controlplane.cluster.x-k8s.io/v1alpha3/namespaces/{CLUSTERS}/taloscontrolplanes"
