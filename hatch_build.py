@@ -35,7 +35,7 @@ def _installable(dependencies: list[str]) -> list[str]:
 
 
 def with_absolute_links(markdown: str, files_url: str) -> str:
-    """Point relative links and images at `files_url`, where GitHub shows the files. PyPI would look for them on PyPI."""
+    """Point relative links and images at `files_url`, where GitHub shows the files. PyPI cannot resolve them."""
 
     def rewrite(match: re.Match[str]) -> str:
         address = urlsplit(match["address"] or "")

@@ -96,7 +96,9 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
         ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
-        ("capi-rollout-drill", "lab"): table(*select_read_only_rules(cluster_rbac_rules(DEV, (), providers=(TALOS_CONTROL_PLANE,)))),
+        ("capi-rollout-drill", "lab"): table(
+            *select_read_only_rules(cluster_rbac_rules(DEV, (), providers=(TALOS_CONTROL_PLANE,)))
+        ),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
         ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
         ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ())),
