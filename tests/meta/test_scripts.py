@@ -41,3 +41,66 @@ def test_install_script_reuses_or_unlinks_a_symlinked_venv_but_never_modifies_it
 def test_scripts_use_no_gnu_option_and_nothing_newer_than_bash_3(name: str) -> None:
     unportable = r"readlink -f|sed -i|install -D|grep -\w*P|stat -c|date -d|mapfile|declare -A|BASHPID|,,}|\^\^}|\|&"
     assert re.findall(unportable, (ROOT / "scripts" / name).read_text()) == []
+
+
+PASSED = "=========== 10 passed in 1.00s ==========="
+
+
+def run_test_script(folder: Path, outputs: dict[str, tuple[str, int]], *switches: str) -> tuple[str, int]:
+    """Run scripts/test without real tests, and return the counts of its last line and its exit code.
+
+    `outputs` gives pytest's output and exit code for the first key that occurs in its arguments.
+    """
+    cases = [f"*'{words}'*) printf '%s\\n' '{text}'; exit {code} ;;" for words, (text, code) in outputs.items()]
+    program(folder / ".venv/bin/python", "\n".join(['case "$*" in', *cases, f"*) echo '{PASSED}' ;;", "esac"]))
+    program(folder / "scripts/install", ":")
+    program(folder / "scripts/cluster", '[ "$1" = down ] && echo "the cluster is down"')
+    program(folder / "bin/go", ":")
+    (folder / "ci/cluster/talos-lab").mkdir(parents=True)
+    command = [shutil.copy(ROOT / "scripts/test", folder / "scripts"), *switches]
+    environment = os.environ | {"PATH": f"{folder}/bin:{os.environ['PATH']}"}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    total = re.fullmatch(r"=+ (.*) in \d+\.\d\ds =+", done.stdout.splitlines()[-1])
+    assert total, done.stdout + done.stderr
+    return total[1], done.returncode
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "total", "code"),
+    [
+        (("412 passed, 73 deselected in 2.40s", 0), ("301 passed, 2 skipped in 1.90s", 0), "713 passed, 2 skipped", 0),
+        (("1 failed, 8 passed in 2.00s", 1), ("5 passed in 1.00s", 0), "1 failed, 13 passed", 1),
+        (("5 passed in 1.00s", 0), ("1 failed, 8 passed in 2.00s", 1), "1 failed, 13 passed", 1),
+        (("\x1b[32m\x1b[1m5 passed\x1b[0m\x1b[32m in 0.10s\x1b[0m", 0), ("5 passed in 1.00s", 0), "10 passed", 0),
+        (("5 passed in 1.00s", 0), ("Fatal Python error: Segmentation fault", 139), "5 passed, 1 error", 1),
+    ],
+)  # fmt: skip
+@pytest.mark.thorough
+def test_test_script_ends_with_the_total_of_both_halves_and_counts_a_repeated_test_once(
+    first: tuple[str, int], second: tuple[str, int], total: str, code: int, tmp_path: Path
+) -> None:
+    outputs = {"--last-failed": ("1 failed in 0.30s", 1), "pytest_cache/first": first, "pytest_cache/second": second}
+    assert run_test_script(tmp_path, outputs) == (total, code)
+
+
+@pytest.mark.parametrize(
+    ("outputs", "total", "code"),
+    [
+        ({}, "60 passed", 0),
+        (
+            {
+                "--durations": (f"{PASSED}\n= 9000 passed, 41 skipped, 1 xfailed, 1 warning in 912.33s (0:15:12) =", 0),
+                "loadgroup": ("==== 2 failed, 150 passed, 2 warnings, 1 error in 2400.01s (0:40:00) ====", 1),
+                "not power_cut": ("======== 3 passed, 1 deselected, 2 errors in 700.10s (0:11:40) ========", 1),
+            },
+            "2 failed, 9183 passed, 41 skipped, 1 xfailed, 3 warnings, 3 errors",
+            1,
+        ),
+        ({"worksteal tests/rollouts": ("Killed", 137)}, "50 passed, 1 error", 137),
+    ],
+)
+@pytest.mark.thorough
+def test_test_script_ends_with_the_total_of_all_parts_on_a_cluster(
+    outputs: dict[str, tuple[str, int]], total: str, code: int, tmp_path: Path
+) -> None:
+    assert run_test_script(tmp_path, outputs, "--cluster") == (total, code)
