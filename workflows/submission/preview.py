@@ -1,25 +1,39 @@
 """Read the cluster once at `submit`, and say what the operator should know about the new run.
 
-A run can end a stop. It also ends at its deadline, and its Workflow has room for only a limited number of machines. A
-large cluster can exceed either limit, so this module makes the same forecast as the run's first poll.
+A run can end a stop, which nobody should do by accident. It also ends at its deadline, and its Workflow has room for
+only a limited number of machines. A large cluster can exceed either limit, so this module makes the same forecast as
+the run's first poll.
 """
 
 from datetime import timedelta
 
 from guards.core.checkpoint import with_history
+from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
+from guards.core.gate import commands
+from guards.core.gate.holds.order import control_plane_run_holds
+from guards.core.gate.machines.prediction import predict_removals
 from guards.core.lease_state import LeaseState
+from guards.core.model import Pool
 from guards.core.poll import Poll
+from guards.core.request_record import RequestRecord, stopped_pools
+from guards.core.requests.stops import has_lasting_effect, scope_released_by
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
+from guards.core.rollout.rules.dead_ends import find_permanent_blocker
+from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
+from guards.core.wording import format_count, join_truncated
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.lease.requests import read_request_record
+from guards.parameters import Scope
 from guards.runner.requests import with_missed_ending
 from workflows.live.mode import read_template_mode
-from workflows.submission.stop_notice import describe_effect_on_stop
 from workflows.terminal.target import Target
+
+_MAX_NAMED_MACHINES = 10
 
 
 def describe_new_run(client: Client, target: Target) -> list[str]:
@@ -49,4 +63,42 @@ def _describe_stop(client: Client, target: Target, poll: Poll, lease_state: Leas
         record = with_missed_ending(client, parameters, record, lease_state.last_run, poll.snapshot)
     except KubeError as error:
         return [f"warning: cannot tell whether this run ends a stop: {error}"]
-    return describe_effect_on_stop(poll, record)
+    return _describe_effect_on_stop(poll, record)
+
+
+def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
+    """Return the lines that say which stop a run with the poll's parameters ends or keeps. Empty without a stop."""
+    parameters = poll.parameters
+    if not has_lasting_effect(poll, record):
+        return []
+    stop = f"the stop of {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else "the stop"
+    if parameters.repair or parameters.repair_machines:
+        return [f"This run keeps {stop}. A machine that it replaces in a stopped pool gets {SUCCESSOR_SPEC_TEXT}."]
+    if (hold := next(control_plane_run_holds(poll), None)) and find_permanent_blocker(poll):
+        return [
+            f"warning: preflight will refuse this run, because {hold.text}. So it keeps {stop}.",
+            f"To {CONTINUE_ROLLOUT_TEXT} of every pool:",
+            f"  {commands.submit(poll, scope=Scope.ALL)}",
+        ]
+
+    scope = scope_released_by(poll, parameters.scope)
+    stopped = stopped_pools(record, poll.snapshot)
+    kept = [pool for pool in stopped if scope not in (Scope.ALL, pool.scope)]
+    lines = []
+    if ended := [pool for pool in stopped if pool not in kept]:
+        releases = [release for pool in ended if (release := _describe_release(poll, pool))]
+        outcome = "That releases:" if releases else "That releases no machine."
+        lines += [f"Once it has passed preflight, this run ends {stop}. {outcome}", *releases]
+    if kept:
+        lines.append(f"This run keeps {stop} for {join_truncated(map(str, kept))}.")
+    return lines
+
+
+def _describe_release(poll: Poll, pool: Pool) -> str:
+    machines = list(outdated_machines_in(poll.snapshot, pool))
+    for removal in predict_removals(poll, pool):  # such as a scale-down
+        machines += removal.machines
+    names = sorted({machine.name for machine in machines if not machine.deleting_since})
+    if not names:
+        return ""
+    return f"  {format_count(len(names), 'machine')} of {pool}: {join_truncated(names, most=_MAX_NAMED_MACHINES)}"
