@@ -12,6 +12,7 @@ from guards.kube.ports import Object
 from guards.simulator.timing import NEVER
 from guards.simulator.wire import machines
 from guards.simulator.wire import pools as wire_pools
+from tests.rollouts.replicated.terminal import Terminal
 from tests.support.plan.live import Live
 from tests.support.status.world import parameters, reader
 from tests.support.verify.trees import committed, written
@@ -93,6 +94,23 @@ def test_a_revert_after_the_control_plane_is_refused_and_that_of_the_workers_fin
     assert lab.removed == [*removed, "w-2"]
 
 
+def test_a_bad_patch_on_a_settled_cluster_gets_the_advice_to_revert_which_cures_it(lab: Live) -> None:
+    commit(lab, NEW)
+    lab.run().succeeded()
+    lab.plan("cp-7", ready=NEVER)
+    commit(lab, "v1.14.0-patched", "cp")
+    assert lab.run().exit == 4
+    lab.installed = lambda: {"enforce": "true"}
+    advice = " ".join(Terminal(lab).run("capi-rollout explain --cluster homelab").text.split())
+    assert "revert or correct the last change to TalosControlPlane cp" in advice
+    assert "on Kubernetes v1.35 or newer, and on Talos v1.14 or newer" in advice
+    assert "only the workers" not in advice
+
+    commit(lab, NEW, "cp")
+    lab.run(acknowledge="true").succeeded()
+    assert lab.removed[-2:] == ["cp-4", "cp-7"]
+
+
 def test_the_printed_waiver_lifts_the_refusal_and_that_of_a_kubernetes_downgrade_does_not(lab: Live) -> None:
     upgrade_until(lab, "cp-6")
     commit(lab, OLD)
@@ -165,7 +183,7 @@ def test_a_failed_run_limits_its_advice_to_revert_once_the_last_old_member_has_l
     commit(lab, NEW)
     run = lab.run(controlPlaneTimeout="10m", workersTimeout="10m")
     assert "revert or correct" in run.sentence
-    assert ("keep the control plane on Talos v1.14 or newer" in run.sentence) == is_limited
+    assert ("on Talos v1.14 or newer" in run.sentence) == is_limited
 
 
 def analysis(lab: Live, folder: Path, after: Object) -> RangeAnalysis:

@@ -5,7 +5,7 @@ is deleted first, and its pool then stays one machine short until these checks p
 internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
 
 `version_outcomes` adds the version changes that Kubernetes supports for a control plane and its kubelets, and
-`revert_limit` those that etcd supports.
+`revert_limit` says how far the control plane can go back.
 """
 
 import re
@@ -178,8 +178,8 @@ def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[Versio
     target_minor = _minor_ordinal(pool.version)
     if target_minor is None:
         return
-    running_versions = [machine.version for machine in snapshot.machines_in_pool(pool) if machine.node_name]
-    workers = [worker for worker in exclude_deleting(snapshot.machines_in_scope(Scope.WORKERS)) if worker.node_name]
+    running_versions = _running_versions(snapshot, pool)
+    workers = _running_workers(snapshot)
 
     violation = check_version_change(running_versions, pool.version)
     if violation and not _is_late_revert(pool, target_minor, running_versions, workers):
@@ -189,6 +189,14 @@ def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[Versio
     too_old = [worker for worker in workers if _is_older(worker.version, target_minor - _MAX_KUBELET_SKEW)]
     if is_upgrade and too_old:
         yield _kubelet_skew_violation(too_old, pool.version)
+
+
+def _running_versions(snapshot: Snapshot, pool: Pool) -> list[str]:
+    return [machine.version for machine in snapshot.machines_in_pool(pool) if machine.node_name]
+
+
+def _running_workers(snapshot: Snapshot) -> list[Machine]:
+    return [worker for worker in exclude_deleting(snapshot.machines_in_scope(Scope.WORKERS)) if worker.node_name]
 
 
 def _is_late_revert(pool: Pool, target_minor: int, running: list[str], workers: list[Machine]) -> bool:
@@ -249,26 +257,48 @@ def _etcd_members(snapshot: Snapshot, pool: Pool) -> list[Machine]:
 
 
 def revert_limit(snapshot: Snapshot) -> str:
-    """Return what to append to the advice to revert, if that could take the control plane back to an older etcd.
+    """Return what to append to the advice to revert, if that could downgrade Kubernetes or etcd on the control plane.
 
-    A snapshot does not show the earlier commit. It may have had an older etcd if a machine still runs such a Talos, or
-    if the members' Talos is the first with their etcd.
+    A snapshot does not show the earlier commit, so the text names what must stay. Any other change, such as a bad
+    patch, can be reverted.
+    """
+    for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        kubernetes = _oldest_allowed_kubernetes(snapshot, pool)
+        talos = _oldest_talos_that_joins(snapshot, pool)
+        limits = []
+        if kubernetes and (talos or any(_is_older(machine.version, kubernetes) for machine in snapshot.machines)):
+            limits.append(f"on Kubernetes {_format_minor(kubernetes)} or newer")
+        if talos:
+            limits.append(f"on Talos {talos} or newer with its current etcd, because an older etcd cannot join it")
+        if limits:
+            return f" (keep the control plane {', and '.join(limits)})"
+    return ""
+
+
+def _oldest_allowed_kubernetes(snapshot: Snapshot, pool: Pool) -> int | None:
+    """Return the `_minor_ordinal` below which the rule `downgrade` refuses the control plane. None if it is unknown."""
+    running_versions = _running_versions(snapshot, pool)
+    oldest = min(filter(None, map(_minor_ordinal, running_versions)), default=None)
+    if oldest and _is_late_revert(pool, oldest - 1, running_versions, _running_workers(snapshot)):
+        return oldest - 1
+    return oldest
+
+
+def _oldest_talos_that_joins(snapshot: Snapshot, pool: Pool) -> str:
+    """Return the first Talos with the members' etcd, or "" if nothing suggests that a revert could lead below it.
+
+    The earlier commit may have had an older etcd if a machine still runs such a Talos, or if the members' Talos is the
+    first with their etcd.
     """
 
     def talos_of(machine: Machine) -> tuple[int, ...]:
         return tuple(parse_version_numbers(machine.talos_version)[:2])
 
-    pools = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
-    oldest = min((talos_of(member) for pool in pools for member in _etcd_members(snapshot, pool)), default=())
+    oldest = min(map(talos_of, _etcd_members(snapshot, pool)), default=())
     etcd = default_etcd_version(oldest)
     if etcd is None or etcd == min(_ETCD_BY_TALOS.values()):
         return ""
     major, minor = first = min(talos for talos, its_etcd in _ETCD_BY_TALOS.items() if its_etcd == etcd)
-    if oldest != first and not any(
-        machine.talos_version and talos_of(machine) < first for machine in snapshot.machines
-    ):
-        return ""
-    return (
-        f" (keep the control plane on Talos v{major}.{minor} or newer, because an older etcd cannot join it; "
-        "only the workers can go back)"
-    )
+    if oldest == first or any(machine.talos_version and talos_of(machine) < first for machine in snapshot.machines):
+        return f"v{major}.{minor}"
+    return ""

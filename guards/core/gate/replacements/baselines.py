@@ -196,7 +196,7 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def revert_commit_remedy(poll: Poll) -> Remedy:
-    """Return `REVERT_COMMIT_REMEDY`, limited to the workers if the control plane may be unable to go back."""
+    """Return `REVERT_COMMIT_REMEDY`, with the versions that the control plane must keep."""
     return safe_remedy(REVERT_COMMIT_REMEDY.text + revert_limit(poll.snapshot))
 
 

@@ -1,4 +1,4 @@
-"""The etcd members that a successor joins, and when the advice to revert is limited to the workers."""
+"""The etcd members that a successor joins, and the versions that the advice to revert tells the operator to keep."""
 
 from dataclasses import replace
 
@@ -49,3 +49,24 @@ def test_the_advice_to_revert_names_the_oldest_talos_that_can_join(members: str,
 
 def test_the_advice_to_revert_has_no_limit_without_an_etcd_member() -> None:
     assert revert_limit(snapshot(starting("cp-1"))) == ""
+
+
+@pytest.mark.parametrize(
+    ("members", "worker", "talos", "oldest"),
+    [
+        pytest.param("v1.36.1 v1.36.1 v1.36.1", "v1.35.4", "v1.13.9", "v1.36", id="the control plane is upgraded"),
+        pytest.param("v1.36.1 v1.36.1 v1.36.1", "v1.35.4", "", "v1.36", id="the same without Talos"),
+        pytest.param("v1.36.1 v1.36.1 v1.36.1", "v1.36.1", "v1.14.0", "v1.36", id="beside the limit of etcd"),
+        pytest.param("v1.36.1 v1.36.1 v1.35.4", "v1.35.4", "v1.14.0", "v1.35", id="an old member remains"),
+        pytest.param("v1.36.1 v1.36.1", "v1.35.4", "v1.14.0", "v1.35", id="the last successor has not joined"),
+        pytest.param("v1.36.1 v1.36.1", "v1.35.4", "v1.13.9", "", id="so nothing limits the revert"),
+        pytest.param("v1.36.1 v1.36.1", "v1.36.1", "v1.14.0", "v1.36", id="a member is missing, but not in an upgrade"),
+        pytest.param("v1.36.1 v1.36.1 v1.36.1", "v1.36.0", "v1.13.9", "", id="a patch version can go back"),
+    ],
+)
+def test_the_advice_to_revert_names_the_oldest_kubernetes_that_a_run_accepts(
+    members: str, worker: str, talos: str, oldest: str
+) -> None:
+    machines = [machine(f"cp-{n}", version=each, talos_version=talos) for n, each in enumerate(members.split())]
+    limit = revert_limit(snapshot(*machines, machine("w-1", version=worker, talos_version=talos)))
+    assert f"Kubernetes {oldest} or newer" in limit if oldest else limit == ""

@@ -198,7 +198,7 @@ def test_the_advice_to_revert_keeps_a_control_plane_that_an_older_etcd_could_not
     upgraded = tuple(replace(machine, talos_version="v1.14.0") for machine in poll.snapshot.machines)
     (wait,) = comparison_waits(with_snapshot(poll, machines=upgraded), RECORD)
     (advice,) = (remedy.text for remedy in wait.remedies if "revert" in remedy.text)
-    assert "keep the control plane on Talos v1.14 or newer" in advice
+    assert "on Talos v1.14 or newer" in advice
 
 
 def test_failed_comparison_shows_its_error_and_offers_to_connect():
