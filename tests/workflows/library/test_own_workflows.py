@@ -299,6 +299,47 @@ def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: p
     names["test_two_workers_down"](monkeypatch)
 
 
+@pytest.fixture
+def with_added_step(repository: Path, tmp_path: Path, request: pytest.FixtureRequest) -> Path:
+    """Export a config file with the function and the keys of the manual's "Add a step". Return the template's file."""
+    section = (repository / "docs/python.md").read_text(encoding="utf-8").partition("### Add a step\n")[2]
+    prose, code, _ = re.split(r"```\w*\n", section, maxsplit=2)
+    keys = yaml.safe_load("\n".join(re.findall(r"`(\w+: [^`]+)`", prose)))
+    (tmp_path / "customize.py").write_text(code)
+    config = yaml.safe_load((repository / request.param).read_text()) | keys
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))
+    workflows.export(tmp_path / "rollout.yaml", tmp_path)
+    return tmp_path / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
+
+
+WITH_AND_WITHOUT_SAFEGUARDS = pytest.mark.parametrize(
+    "with_added_step", ["rollout.yaml", "tests/support/defaults/rollout.yaml"], indirect=True
+)
+
+
+@pytest.mark.thorough
+@WITH_AND_WITHOUT_SAFEGUARDS
+def test_step_that_the_manual_adds_is_exported_between_the_two_scopes(with_added_step: Path) -> None:
+    exported = yaml.safe_load(with_added_step.read_text())
+    calls = [call for (call,) in part(exported, "rollout")["steps"]]
+    assert [call["name"] for call in calls[-4:]] == ["control-plane", "smoke-test", "workers", "not-terminated"]
+    assert calls[-3]["when"] == "{{steps.control-plane.status}} == Succeeded"
+    assert "continueOn" not in calls[-3]  # so Argo starts no later step if it fails
+
+    files = with_added_step.parents[1].rglob("*.yaml")
+    objects = [each for file in files for each in yaml.safe_load_all(file.read_text())]
+    accounts = [each["metadata"]["name"] for each in objects if each.get("kind") == "ServiceAccount"]
+    assert part(exported, calls[-3]["template"])["serviceAccountName"] in accounts
+
+
+@pytest.mark.thorough
+@WITH_AND_WITHOUT_SAFEGUARDS
+def test_argo_lint_accepts_the_step_that_the_manual_adds(with_added_step: Path, tool: Any) -> None:
+    lint = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(with_added_step)]
+    done = subprocess.run(lint, capture_output=True, text=True)
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr
+
+
 @pytest.mark.thorough
 def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, repository: Path) -> None:
     planted = Path(__file__).with_name("typed_program.py")
