@@ -5,20 +5,27 @@ Run as a module, it prints the HTML report of a good rollout, which docs/rollout
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, redirect_stdout
+from contextlib import contextmanager, nullcontext, redirect_stdout
 from dataclasses import replace
+from functools import partial
 from io import StringIO
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
 from guards.core.rollout.messages.notifications import Message
-from guards.parameters import Notify
+from guards.parameters import Notify, Parameters
 from guards.runner.receivers import build_request
 from guards.simulator.timing import METAL
+from guards.workloads.monitor import REFRESH_INTERVAL, WorkloadMonitor
 from tests.rollouts.repair.outage import PLAIN
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.driver import World
+from tests.support.simulator import strict
 from tests.support.status.enforced import KeepsOutputs
+from tests.support.workload_cluster import WorkloadCluster
+from workflows import Site
+from workflows.manifests.admission.objects import build_rollout_permit
 from workflows.terminal.layout import wrap_text
 
 WIDTH = 110
@@ -61,6 +68,37 @@ class Homelab(World):
         with patch("tests.rollouts.replicated.driver.Workflow", Run), redirect_stdout(StringIO()):
             self._supervise(self.terminal.submitted.pop(), None)
         return self.cluster.runs[-1]
+
+
+@contextmanager
+def new_installation() -> Iterator[Homelab]:
+    """Yield a cluster with the safeguards of the example rollout.yaml and a backstop, as a new installation has.
+
+    Its workloads and the node test are simulated. It has no hosts, registry or volumes, so the probes find nothing.
+    """
+    site, homelab = Site.load(Path(__file__).parents[3] / "rollout.yaml"), Homelab()
+    cluster, (entry,) = homelab.cluster, site.clusters
+    installed = site.own_parameters(entry) | {"workerOrder": POOL, "automaticRuns": "continue"} | cluster.installed()
+    cluster.installed = lambda: installed
+    (permit,) = cluster.records_of_kind("RolloutPermit")
+    permit.labels |= build_rollout_permit(site, entry)["metadata"]["labels"]
+    strict.enable(cluster)
+
+    workloads, monitors = WorkloadCluster(cluster), []
+
+    def start_monitor(parameters: Parameters) -> WorkloadMonitor:
+        monitors[:] = [WorkloadMonitor(partial(nullcontext, workloads), parameters, cluster, cluster.resync)]
+        return monitors[0]
+
+    def refresh() -> None:
+        for monitor in monitors:
+            monitor.refresh()
+        cluster.after(REFRESH_INTERVAL.total_seconds(), refresh)
+
+    cluster.workloads_of_a_new_pod = start_monitor
+    refresh()
+    with patch("guards.probes.prober._evaluate", return_value=()):
+        yield homelab
 
 
 @contextmanager

@@ -10,13 +10,13 @@ import shlex
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from tests.meta.docs.failed_rollout import POOL, Homelab
+from tests.meta.docs.failed_rollout import POOL, Homelab, new_installation
 from tests.support.rollouts.harness import NEW
 
 pytestmark = pytest.mark.thorough
@@ -85,8 +85,14 @@ def test_first_upgrade_updates_the_addons_with_the_version_that_it_has_rolled_ou
     assert subprocess.run([tool("talosctl"), *arguments, "--help"], capture_output=True, check=False).returncode == 0
 
 
-def test_failed_rollout_shows_the_output_of_each_command() -> None:
-    page, homelab = ROOT / "docs/a-failed-rollout.md", Homelab()
+@pytest.fixture
+def homelab() -> Iterator[Homelab]:
+    with new_installation() as installed:
+        yield installed
+
+
+def test_failed_rollout_shows_the_output_of_each_command(homelab: Homelab) -> None:
+    page = ROOT / "docs/a-failed-rollout.md"
     first, second = COMMAND.findall(page.read_text(encoding="utf-8"))
     homelab.git.commit(POOL, bad=(POOL, "never-ready"))
     homelab.cluster.advance(5)
@@ -101,4 +107,5 @@ def test_failed_rollout_shows_the_output_of_each_command() -> None:
     assert second in homelab.terminal.run("capi-rollout explain --cluster homelab").text
     assert homelab.submit(second).exit == 0
     homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
+    assert "safeguards that are off" not in "".join(homelab.shown)
     assert_shown(page, [text for text in homelab.shown if text.startswith("$ ")])
