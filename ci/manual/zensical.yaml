@@ -49,6 +49,7 @@ nav:
       - docs/repair.md
       - docs/stop-and-override.md
       - docs/upgrade-and-uninstall.md
+      - docs/earlier-checkouts.md
   - Reference:
       - docs/cli.md
       - docs/configuration.md
