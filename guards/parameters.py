@@ -182,7 +182,7 @@ class Parameters(BaseModel):
     handover_grace: Duration = text_field(
         "2m",
         description="How long a new control-plane machine may still be starting while the next one is already "
-        "deleting (G3). 0s allows no overlap.",
+        "deleting. 0s allows no overlap.",
     )
     budget_scope: BudgetScope = text_field(
         BudgetScope.SCOPE,

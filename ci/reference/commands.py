@@ -11,6 +11,7 @@ from typer.core import TyperCommand
 
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.cli_hints import MODULE_COMMAND, PROGRAM
+from workflows.terminal.options import HIDDEN_PARAMETERS
 from workflows.terminal.tasks import COMMANDS_BY_TASK
 
 
@@ -23,7 +24,11 @@ class Row(NamedTuple):
 
 
 SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster_namespace")
-RUN_PARAMETERS = tuple(knob.field_name for knob in USER_PARAMETER_SPECS if knob.field_name not in SHARED)
+RUN_PARAMETERS = tuple(
+    knob.field_name
+    for knob in USER_PARAMETER_SPECS
+    if knob.field_name not in SHARED and knob.name not in HIDDEN_PARAMETERS
+)
 GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
 """The CLI options that the reference page describes once instead of under each command, keyed by section heading."""
 EXIT_CODES = "exit codes:"
@@ -63,11 +68,15 @@ def _most_common_rows(commands: dict[str, Any]) -> dict[str, Row]:
     """Return each option as most commands describe it. A command that differs lists the option itself."""
     uses: Counter[tuple[str, Row]] = Counter()
     for command in commands.values():
-        uses.update((parameter.name, _row(parameter)) for parameter in command.params)
+        uses.update((parameter.name, _row(parameter)) for parameter in _listed_parameters(command))
     rows: dict[str, Row] = {}
     for (name, row), _ in uses.most_common():
         rows.setdefault(name, row)
     return rows
+
+
+def _listed_parameters(command: Any) -> list[Any]:
+    return [parameter for parameter in command.params if not parameter.hidden]
 
 
 def _names_of(task: str, commands: dict[str, Any]) -> Iterator[str]:
@@ -103,7 +112,7 @@ def _commands(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def _section(name: str, command: Any, groups: dict[str, list[Row]]) -> Iterator[str]:
-    rows = [_row(parameter) for parameter in command.params]
+    rows = [_row(parameter) for parameter in _listed_parameters(command)]
     yield f"### {name}"
     yield inspect.cleandoc(command.help)
     shared = set().union(*groups.values())

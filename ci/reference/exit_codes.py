@@ -26,7 +26,7 @@ ENTRIES = {
         "A signal interrupted the step, or you stopped a suspended or queued run.",
         "It is safe to try again. Argo retries an evicted step by itself.",
     ),
-    Exit.FORBIDDEN: ("An RBAC permission is missing.", "If a run lacks it, export and apply the manifests again."),
+    Exit.FORBIDDEN: ("An RBAC permission is missing.", "If a run lacks it, repeat `capi-rollout install`."),
     Exit.CONTRACT: (
         "The step image does not fit the WorkflowTemplate or the cluster's API versions.",
         "Install the image and the template of one release that supports your cluster.",

@@ -37,7 +37,7 @@ examples:
   capi-rollout rehearse healthy            the same without the gate
   capi-rollout rehearse healthy --compare  both modes side by side
   capi-rollout rehearse healthy --log      the log of the run
-  capi-rollout rehearse R-own-node         see a rule in action
+  capi-rollout rehearse own-node           see a rule in action
   capi-rollout rehearse late-nodes --handover-grace 0s
 
 \b
@@ -66,9 +66,9 @@ class CommandWithFaultList(TyperCommand):
         remediated = []
         for fault in FAULTS.values():
             if fault.allows_remediation:
-                remediated.append((fault.name, fault.label))
+                remediated.append((fault.name, fault.summary))
             else:
-                ordinary.append((fault.name, fault.label))
+                ordinary.append((fault.name, fault.summary))
         with formatter.section("faults: --fault NAME or NAME@POOL (also @workers, @control-plane)"):
             formatter.write_dl(ordinary)
         with formatter.section(REMEDIATION_HEADING):

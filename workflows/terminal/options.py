@@ -78,6 +78,8 @@ _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
     "repairMachines": ("--machine", "--repair-machines"),
 }
+HIDDEN_PARAMETERS = ("tcpGeneration",)
+"""The run parameters that only the trigger sets. Their flags work, but the help and docs/cli.md omit them."""
 _DEFAULT_DESCRIPTIONS = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
@@ -173,15 +175,18 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     default = _DEFAULT_DESCRIPTIONS.get(spec.name, spec.default or "empty")
     help_text += f" [default: {default}]"
 
+    is_hidden = spec.name in HIDDEN_PARAMETERS
     is_boolean = spec.default in ("true", "false")
     if is_boolean:
         value_type = bool | None
         negated_flag = "--no-" + spec.flag.removeprefix("--")
-        option = typer.Option(f"{spec.flag}/{negated_flag}", help=help_text)
+        option = typer.Option(f"{spec.flag}/{negated_flag}", help=help_text, hidden=is_hidden)
     else:
         list_choices = (lambda: list(spec.choices)) if spec.choices else None
         flag_names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
-        option = typer.Option(*flag_names, metavar=_metavar(spec), help=help_text, autocompletion=list_choices)
+        option = typer.Option(
+            *flag_names, metavar=_metavar(spec), help=help_text, autocompletion=list_choices, hidden=is_hidden
+        )
     return inspect.Parameter(
         spec.field_name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
     )

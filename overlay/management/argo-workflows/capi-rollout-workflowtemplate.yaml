@@ -49,7 +49,7 @@ spec:
       description: Fail the run if the workers make no progress for this long.
       value: "60m"
     - name: handoverGrace
-      description: How long a new control-plane machine may still be starting while the next one is already deleting (G3). 0s allows no overlap.
+      description: How long a new control-plane machine may still be starting while the next one is already deleting. 0s allows no overlap.
       value: "2m"
     - name: budgetScope
       description: Give the control plane and the workers a budget each (scope) or a shared one (cluster).

@@ -23,7 +23,7 @@ def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
     commands |= {f"gate {name}": each for name, each in commands.pop("gate").commands.items()}
     for name, command in commands.items():
         linked = [text for title, text in sections.items() if f"[{title}](" in sections[name]]
-        flags = [flag for each in command.params for flag in each.opts if flag.startswith("--")]
+        flags = [flag for each in command.params if not each.hidden for flag in each.opts if flag.startswith("--")]
         assert [flag for flag in flags if flag not in "".join([sections[name], *linked])] == [], name
 
 
