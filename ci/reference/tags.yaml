@@ -516,7 +516,7 @@ build:
   do: Correct the named file, path or variable.
 cluster-name:
   means: "`rollout.yaml` names a Cluster that is not in the repository, while another Cluster has no entry."
-  do: Correct the name, and export again. **A cluster without an entry is not gated.**
+  do: Correct the name, and repeat `capi-rollout install`. **A cluster without an entry is not gated.**
 health-override:
   means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
   do: Add the [health override](install.md#with-argo-cd) to `argocd-cm`. With Flux, remove the named `wait` or health check.

@@ -47,7 +47,7 @@ from guards.steps.environment import Environment
 
 UNLISTED_CLUSTER_MESSAGE = (
     "Cluster {} is not in the exported rollout.yaml, so it has no Lease: watch mode, no remediation, and no state "
-    "is kept between pods or runs; next: add it to clusters in rollout.yaml, capi-rollout export, and sync"
+    "is kept between pods or runs; next: add it to clusters in rollout.yaml, and repeat capi-rollout install"
 )
 
 
