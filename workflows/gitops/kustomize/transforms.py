@@ -67,8 +67,8 @@ def add_name_affixes(resource: Object, prefix: str, suffix: str) -> Object:
 def set_replicas(resources: list[Object], replica: YamlNode) -> list[Object]:
     """Apply one entry of a kustomization's `replicas:` list.
 
-    Raises KustomizeError if no object that kustomize can scale has the entry's name. kustomize cannot scale
-    MachineDeployments.
+    Raises KustomizeError if no object that kustomize can scale has the entry's name, or if its spec is no mapping.
+    kustomize cannot scale MachineDeployments.
     """
     name = replica.text("name")
     count = replica.entries().get("count", YamlNode(0, replica.place))
@@ -88,6 +88,9 @@ def set_replicas(resources: list[Object], replica: YamlNode) -> list[Object]:
 
 def _with_replicas(resource: Object, count: YamlNode) -> Object:
     old_spec = resource.root.at("spec") or YamlNode({}, resource.root.place)
+    if not isinstance(old_spec.value, dict):
+        place = old_spec.place
+        raise KustomizeError(f"`replicas` cannot scale {resource}: its spec at {place.path}:{place.line} is no mapping")
     spec = _with_entry(old_spec, "replicas", count)
     return Object(_with_entry(resource.root, "spec", spec), resource.former_names)
 

@@ -140,6 +140,12 @@ def test_replicas_transformer_applies_only_to_scalable_kinds() -> None:
     assert (again.name, again.former_names) == ("a-x", (("", "x"),)), "it is known by both names"
 
 
+@pytest.mark.parametrize("spec", ["text", 3, ["a"]])
+def test_replicas_transformer_refuses_a_spec_that_is_no_mapping(spec: object) -> None:
+    with pytest.raises(KustomizeError, match=r"cannot scale Deployment x: its spec at .* is no mapping"):
+        transforms.set_replicas([item("Deployment", spec=spec)], entry({"name": "x", "count": 3}))
+
+
 def test_kustomization_labels_override_existing_labels() -> None:
     thing = item("Pool", metadata={"labels": {"a": "1", "b": "1"}})
     content = entry({"labels": [{"pairs": {"a": "2"}}, {"pairs": {"c": "3"}}], "commonLabels": {"c": "4"}})
