@@ -46,9 +46,7 @@ def drill(
     `drill: true`; of the others it starts the pod with the command replaced. Like `submit`, it uses ARGO_SERVER.
     """
     from guards.drill.rows import format_table_lines, summarize_rows
-    from guards.kube.api.client import Client
-    from workflows.drills.gate import gate_rows
-    from workflows.drills.workflow import submit_and_await_drill
+    from workflows.drills.workflow import run_drill
     from workflows.submission.backend import select_argo_server
 
     max_wait = parse_timeout(timeout) if timeout is not None else None
@@ -58,9 +56,7 @@ def drill(
 
     server = select_argo_server(options.kubeconfig, options.context)
     with closing(server) if server else options.connect() as backend:
-        workflow_name, rows = submit_and_await_drill(backend, target, max_wait, print_message)
-        if isinstance(backend, Client):  # the gate cannot be checked through Argo Server
-            rows = [*rows, *gate_rows(backend, target)]
+        workflow_name, rows = run_drill(backend, target, max_wait, print_message)
 
     # The suggested commands call this program by the name with which the user has started it.
     shown_rows = [replace(row, next=program.with_invoked_name(row.next)) for row in rows]

@@ -1,6 +1,6 @@
 """Check the gate as part of a drill.
 
-A drill's pods may neither probe nor read the admission policy, so the CLI checks it with the operator's credentials.
+A drill's pods may neither probe nor read the admission policy, so it is checked with the operator's credentials.
 """
 
 from collections.abc import Iterator

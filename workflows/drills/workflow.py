@@ -19,6 +19,7 @@ from guards.kube.ports import Object
 from guards.shared.argo.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
 from guards.shared.durations import format_duration
 from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
+from workflows.drills.gate import gate_rows
 from workflows.submission.backend import ArgoBackend
 from workflows.submission.workflow import build_submission, submit
 from workflows.terminal.problem import CommandError
@@ -29,10 +30,22 @@ _CONTROLLER_START_TIMEOUT = 2 * STUCK_POD_GRACE
 """How long a Workflow may have no phase before the drill concludes that no controller watches it."""
 
 
-def submit_and_await_drill(
+def run_drill(
     backend: ArgoBackend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
 ) -> tuple[str, list[DrillRow]]:
-    """Run a drill, and return the name of its Workflow and its rows. Raises `CommandError` and KubeError."""
+    """Return the name of a new drill's Workflow, and the rows of its pods and of the gate.
+
+    Raises `CommandError` and KubeError.
+    """
+    name, rows = _submit_and_await(backend, target, timeout, on_progress)
+    if isinstance(backend, Client):  # the gate cannot be checked through Argo Server
+        rows += gate_rows(backend, target)
+    return name, rows
+
+
+def _submit_and_await(
+    backend: ArgoBackend, target: Target, timeout: timedelta | None, on_progress: Callable[[str], object]
+) -> tuple[str, list[DrillRow]]:
     created = submit(backend, target, _build_drill_workflow(target), dry_run=False)
     name = get_str(created, "metadata", "name")
     on_progress(f"workflow.argoproj.io/{name} created")

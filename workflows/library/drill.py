@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from guards.drill.rows import DrillRow
-from workflows.drills.workflow import submit_and_await_drill
+from workflows.drills.workflow import run_drill
 from workflows.library.runs import make_connector, parse_timeout, resolve_target, translate_errors
 from workflows.site import Site
 
@@ -48,5 +48,5 @@ def drill(  # noqa: PLR0913 - the flags of the command
     with translate_errors():
         open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            name, rows = submit_and_await_drill(backend, target, limit, lambda _message: None)
+            name, rows = run_drill(backend, target, limit, lambda _message: None)
     return DrillResult(name, tuple(rows))

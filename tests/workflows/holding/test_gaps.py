@@ -2,10 +2,12 @@
 
 import copy
 import json
+from dataclasses import asdict
 
 import pytest
 import yaml
 
+from guards.drill.rows import DrillRow
 from guards.exits import Exit
 from guards.kube.capi.control_planes.talos_community import CLEANUP_HOOK
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
@@ -14,7 +16,8 @@ from tests.support.cli.fakeapi import kubeconfig, status
 from tests.support.cli.installation import Installation
 from tests.support.plan.enforced import GATED, change
 from tests.support.verify.topology import item
-from tests.support.verify.trees import CLUSTER, committed, newer, said, written
+from tests.support.verify.trees import CLUSTER, committed, newer, said, texts, written
+from workflows import drill
 from workflows.holding.policy import read_policy
 from workflows.manifests.admission import policy
 from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
@@ -104,7 +107,7 @@ def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
     for pool in ("homelab-cp", "homelab-workers"):
         world.change_pool_spec(pool, config="2")
     world.advance(300)
-    monkeypatch.setattr("workflows.drills.workflow.submit_and_await_drill", lambda *_: ("drill", []))
+    monkeypatch.setattr("workflows.drills.workflow._submit_and_await", lambda *_: ("drill", []))
     for command in ("status", "explain", "plan", "doctor", "drill", "gate close", "install --no-apply --no-connect"):
         output = " ".join(run(*command.split()).output.split())
         assert "gate does not hold KubeadmControlPlane homelab-cp" in output, command
@@ -114,6 +117,29 @@ def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
     assert row["state"] == "rolling"
     assert [turn["state"] for turn in row["status"]["gate"]["pending"]] == ["open", "held"]
     assert "annotate kubeadmcontrolplanes.controlplane.cluster.x-k8s.io" in row["status"]["insights"][0]["commands"][0]
+
+
+def without_binding(cluster):
+    cluster.remove("ValidatingAdmissionPolicyBinding", "capi-rollout-gate")
+    cluster.simulation.admission.has_binding = False
+
+
+@pytest.mark.parametrize(
+    ("edit", "failed"), [(None, set()), (without_binding, {"gate"}), (release("0.5.12"), {"gate"})]
+)
+def test_drill_from_python_has_the_rows_of_the_command(run, installed, monkeypatch, edit, failed):
+    cluster = installed("talos")
+    if edit:
+        edit(cluster)
+    passed = DrillRow("check storage", "good", "passes")
+    monkeypatch.setattr("workflows.drills.workflow._submit_and_await", lambda *_: ("drill", [passed]))
+
+    command = run("drill", "-o", "json")
+    result = drill("rollout.yaml")
+
+    assert [asdict(row) for row in result.rows] == json.loads(command.stdout)["rows"]
+    assert {row.item for row in result.rows if row.result == "bad"} == failed
+    assert (bool(result), command.exit_code) == ((False, Exit.REFUSED) if failed else (True, Exit.DONE))
 
 
 def test_pools_that_need_no_permits_are_named_and_are_no_fault(run, installed):
@@ -231,7 +257,7 @@ def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, ver
         ),
         "cp.yaml": item(reference["apiVersion"], kind, "cp", "{}"),
     }
-    assert (("gate", "error") in said(written(tmp_path, tree))) is fails
+    assert any("does not hold" in text for text in texts(written(tmp_path, tree), "gate")) is fails
 
 
 def test_corrected_config_file_only_needs_an_export(run, folder):
