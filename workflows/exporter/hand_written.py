@@ -140,9 +140,8 @@ def required_edits(
 
     for default_path, (path, content) in user_kustomizations.items():
         missing = kustomize.missing_entries(required[default_path], content)
-        # The drill is optional, so it is listed only for a first installation, and its absence fails no `--check`.
-        if TEMPLATE_FILE in missing.get("resources", ()):
-            missing["resources"] += kustomize.missing_entries({"resources": [DRILL_FILE]}, content).get("resources", [])
+        if missing == {"resources": [DRILL_FILE]}:
+            missing = {}  # runs work without the drill, so this alone gets a note, and fails no `--check`
         dangling = kustomize.dangling_entries(content, names_by_folder[path.parent])
         todo = Todo(path, add=missing, remove=dangling)
 

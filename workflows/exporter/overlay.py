@@ -91,12 +91,9 @@ def _render_file(documents: list[Manifest]) -> str:
 
 
 def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
-    """Return the required content of each folder's kustomization, by path, whether it is generated or the user's.
-
-    The WorkflowTemplate of `capi-rollout drill` is not required, because runs work without it.
-    """
+    """Return the required content of each folder's kustomization, by path, whether it is generated or the user's."""
     rollout_files = dict(_capi_rollout_files(site))
-    by_folder = _build_kustomizations(site, rollout_files, with_drill=False)
+    by_folder = _build_kustomizations(site, rollout_files)
     return {_kustomization_path(folder): content for folder, content in by_folder}
 
 
@@ -112,7 +109,7 @@ def render_initial_kustomizations(site: Site) -> dict[PurePosixPath, str]:
     One of them pins the container image, which Renovate updates. Each of the others lists the user's own files for a
     cluster.
     """
-    by_folder = [("argo-workflows", _argo_kustomization(site, with_drill=True)), *_cluster_kustomizations(site)]
+    by_folder = [("argo-workflows", _argo_kustomization(site)), *_cluster_kustomizations(site)]
     return {_kustomization_path(folder): _USER_OWNED_HEADER + yamls.dump(content) for folder, content in by_folder}
 
 
@@ -135,7 +132,7 @@ def _build_files(site: Site) -> Iterator[_File]:
     if site.windows:
         yield f"argo-cd/{_WINDOWS_FILE}", [argocd.sync_windows_patch(site.windows)]
 
-    for folder, content in _build_kustomizations(site, rollout_files, with_drill=True):
+    for folder, content in _build_kustomizations(site, rollout_files):
         if folder in FULLY_GENERATED_FOLDERS:
             yield f"{folder}/{KUSTOMIZATION_FILE}", [content]
 
@@ -207,28 +204,24 @@ def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]
     yield f"{cluster.overlay}/{CONTROL_PLANE_FILE}", [control_plane]
 
 
-def _build_kustomizations(
-    site: Site, rollout_files: Iterable[str], *, with_drill: bool
-) -> Iterator[tuple[str, Manifest]]:
+def _build_kustomizations(site: Site, rollout_files: Iterable[str]) -> Iterator[tuple[str, Manifest]]:
     """Yield the name and the kustomization of each exported overlay folder.
 
     `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
     would be slow for many clusters.
     """
-    yield "argo-workflows", _argo_kustomization(site, with_drill=with_drill)
+    yield "argo-workflows", _argo_kustomization(site)
     resources = (PurePosixPath(path).name for path in rollout_files)
     yield "capi-rollout", kustomize.kustomization(*resources)
     yield from _cluster_kustomizations(site)
     yield "argo-cd", kustomize.patch_component(_HEALTH_FILE)
 
 
-def _argo_kustomization(site: Site, *, with_drill: bool) -> Manifest:
+def _argo_kustomization(site: Site) -> Manifest:
     templates = [TEMPLATE_FILE]
     if site.backstop:
         templates.append(_BACKSTOP_TEMPLATE_FILE)
-    if with_drill:
-        templates.append(DRILL_FILE)
-    return kustomize.template_kustomization(site, *templates)
+    return kustomize.template_kustomization(site, *templates, DRILL_FILE)
 
 
 def _cluster_kustomizations(site: Site) -> Iterator[tuple[str, Manifest]]:

@@ -71,6 +71,16 @@ def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitop
 
 
 @pytest.mark.thorough
+def test_migrated_kustomization_that_lists_the_template_is_told_of_the_drill(site: Site, gitops: Path) -> None:
+    path = MANAGEMENT / "argo-workflows/kustomization.yaml"
+    edited(gitops, path, {"resources": ["capi-rollout-workflowtemplate.yaml"]}, {})
+
+    (todo,) = [todo for todo in export(site, gitops).todos if todo.path.parent.name == "argo-workflows"]
+
+    assert todo.add["resources"] == ["capi-rollout-drill-workflowtemplate.yaml"]
+
+
+@pytest.mark.thorough
 def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitops: Path, repository: Path) -> None:
     (todo,) = [todo for todo in export(site, gitops).todos if todo.path.parent.name == "argo-workflows"]
 
