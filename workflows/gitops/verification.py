@@ -3,7 +3,7 @@
 The `verify` command imports only the names in `__all__`. `verify_folder` proceeds in this order:
 
 1. Load the working directory as a tree, without the excluded files.
-2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads.
+2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads and that its gate is applied.
 3. If anything differs from the `--since` commit, load that commit as a second tree, and run `CHANGE_RULES`. If the
    commit is missing, the report says so, and still has the other findings.
 4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
@@ -153,6 +153,7 @@ def _tree_findings(tree: Tree) -> list[VerifyFinding]:
     for rule in FILE_RULES:
         findings += rule(tree)
     findings += config_file.check_config_loads(tree)
+    findings += config_file.check_gate_is_applied(tree)
     return findings
 
 

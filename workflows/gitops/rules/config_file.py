@@ -1,4 +1,4 @@
-"""The rules about `rollout.yaml`: it loads, keeps its safeguards, and names the clusters of the tree.
+"""The rules about `rollout.yaml`: it loads, keeps its safeguards, names the tree's clusters, and has its gate applied.
 
 Loading reads its patch files, but does not import its hooks.
 
@@ -21,11 +21,12 @@ from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.findings import Severity, VerifyFinding, edit_command, make_error, make_warning
 from workflows.gitops.inputs import may_have_unread_manifests, read_applier_inputs, read_object_inputs
-from workflows.gitops.objects import may_be_same_namespace
+from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.repository.config_files import (
     CONFIG_FILE,
     ClusterEntry,
@@ -36,6 +37,8 @@ from workflows.gitops.repository.config_files import (
 from workflows.gitops.repository.files import FilteredFiles, UnreadableFile
 from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.tree import CLUSTERCTL_VARIABLE, Tree
+from workflows.manifests.admission.objects import build_gate_files
+from workflows.manifests.metadata import Manifest
 from workflows.site.config_file import SiteError, error_places, read_document
 from workflows.site.model import load
 from workflows.site.shorthand import PATCHES_KEY
@@ -146,6 +149,57 @@ def _find_patch_entries(node: YamlNode) -> Iterator[YamlNode]:
     yield from node.items(PATCHES_KEY)
     for child in (*node.entries().values(), *node.items()):
         yield from _find_patch_entries(child)
+
+
+def check_gate_is_applied(tree: Tree) -> Iterator[VerifyFinding]:
+    """Yield a finding for each file of a config's gate that has objects which nothing applies."""
+    enforced = [entry for entry in find_cluster_entries(tree.documents) if entry.is_setting_enabled("enforce")]
+    entry_by_path = {entry.node.place.path: entry for entry in reversed(enforced)}
+    for path, entry in entry_by_path.items():
+        try:
+            site = load(path, read_file=partial(_read_file, tree))
+        except (SiteError, UnreadableFile):
+            continue  # `check_config_loads` reports it
+
+        # The gate may be applied by hand, unless the tree shows that the WorkflowTemplate is deployed.
+        needs_deployment = any(applier.is_deployed for applier, _ in tree.find_by_name(WORKFLOW_TEMPLATE))
+        for file_name, manifests in build_gate_files(site).items():
+            missing = [manifest for manifest in manifests if not _is_applied(tree, manifest, needs_deployment)]
+            if missing:
+                yield _report_unapplied_gate(tree, entry, file_name, missing)
+
+
+def _is_applied(tree: Tree, manifest: Manifest, needs_deployment: bool) -> bool:
+    for applier, item in tree.find_by_name(manifest["metadata"]["name"]):
+        if _is_same_object(item, manifest) and (applier.is_deployed or not needs_deployment):
+            return True
+    return False
+
+
+def _is_same_object(item: Object, manifest: Manifest) -> bool:
+    metadata = manifest["metadata"]
+    is_same_namespace = may_be_same_namespace(item.namespace, metadata.get("namespace", ""))
+    return (item.kind, item.name) == (manifest["kind"], metadata["name"]) and is_same_namespace
+
+
+def _report_unapplied_gate(tree: Tree, entry: ClusterEntry, file_name: str, missing: list[Manifest]) -> VerifyFinding:
+    """Report the objects at the kustomization beside their file, or at the config file if they were never exported."""
+    config_path = entry.node.place.path
+    names = join_truncated([f"{manifest['kind']} {manifest['metadata']['name']}" for manifest in missing])
+    text = f"nothing applies {names}, so the gate that {config_path} asks for is incomplete"
+
+    written = next((item for item in tree.raw_objects if _is_same_object(item, missing[0])), None)
+    if written:
+        folder = os.path.dirname(written.file_path) or "."
+        place = (tree.document_cache.read_kustomization(folder) or written.root).place
+        text += "; list this file in a kustomization that is applied"
+        return make_error("gate", written.file_path, place, text, next=edit_command(place))
+
+    place = (entry.find_setting("enforce") or entry.node).place
+    if _may_be_in_unread_source(tree, missing[0]["metadata"]["name"]):
+        text += ", unless it comes from a source that is not read"
+        return make_warning("gate", file_name, place, text, next=export_command(config_path))
+    return make_error("gate", file_name, place, text, next=export_command(config_path))
 
 
 def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:

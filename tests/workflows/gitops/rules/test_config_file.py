@@ -32,14 +32,17 @@ def test_config_file_that_does_not_load_is_an_error(config: str, culprit: str, t
     assert culprit in text
 
 
-@pytest.mark.parametrize("text", [WITH_PATCH, "kind: Rollout\nclusters: []\n", "image: web\n"])
+@pytest.mark.parametrize(
+    "text", [WITH_PATCH.replace("enforce: true", "enforce: false"), "kind: Rollout\nclusters: []\n", "image: web\n"]
+)
 def test_valid_config_or_file_of_another_tool_passes(text: str, tmp_path: Path) -> None:
     assert said(written(tmp_path, {"rollout.yaml": text, "patch.txt": "machine: {sysctls: {a: b}}\n"})) == set()
 
 
 def test_python_files_of_the_config_are_not_run(tmp_path: Path) -> None:
     config = CONFIG + "customize: code.py:change\nhooks: {beforeMachine: [{name: a, python: 'code.py:hook'}]}\n"
-    assert said(written(tmp_path, {"rollout.yaml": config, "code.py": f"open('{tmp_path}/ran', 'w').close()"})) == set()
+    written(tmp_path, {"rollout.yaml": config, "code.py": f"open('{tmp_path}/ran', 'w').close()"})
+    assert said(tmp_path) == {("gate", "error")}  # it loads, and is not exported
     assert not (tmp_path / "ran").exists()
 
 
