@@ -50,6 +50,7 @@ freed-host:
     `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
+    `verify` also reports an object of the gate that no kustomization applies.
   do: Follow the message, or run `capi-rollout doctor`.
     **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
 heartbeat:
