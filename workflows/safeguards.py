@@ -73,7 +73,7 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
     for cluster in site.clusters:
         template_kinds = {(provider.group, provider.templates) for provider in cluster.infrastructure}
         keys = find_disabled_safeguards(
-            read_parameters({"clusterName": cluster.name, **site.parameters, **site.own_parameters(cluster)}),
+            read_parameters({"clusterName": cluster.name, **site.parameters_of(cluster.namespace, cluster.name)}),
             is_protected=site.protects(cluster),
             is_strict=site.is_strict(cluster),
             tries_hooks=site.try_hooks,

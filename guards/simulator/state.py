@@ -51,6 +51,7 @@ class ClusterState(ABC):
         self.etcd = Etcd(self.make_uid, self.now)
         self.admission = Admission(lambda: self.engine.elapsed_seconds, self.wall_clock)
         self.provider = SIDEROLABS
+        self.sync_period_seconds = 600.0  # between the controllers' periodic reconciles, which end a back-off
         self.is_provider_down = False  # only the sidero-community provider can be stopped
 
         self.broken_machine_names: set[str] = set()  # existing or future Machines that a reboot does not fix

@@ -10,14 +10,16 @@ which Argo's controller reads as a semaphore.
 
 import json
 
-from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
+from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.argo.step_names import SEMAPHORE_CONFIG_MAP, SEMAPHORE_KEY
 from guards.shared.naming import settings_configmap_name
 from guards.shared.parameter_specs import ParameterSpec
 from workflows.manifests.metadata import PART_OF_LABELS, Manifest, build_manifest, build_metadata
 from workflows.manifests.settings_text import format_settings
 from workflows.manifests.sizes import KIB, json_size
-from workflows.site import Notification, Site
+from workflows.site import Site
+from workflows.site.cluster_parameters import derive_site_parameters
+from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS
 
 _ALL_CLUSTERS = ""  # the key of the defaults, in a mapping whose other keys are NAMESPACE/NAME
 
@@ -30,10 +32,7 @@ _ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 def parameter_default(site: Site, spec: ParameterSpec) -> str | None:
     """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
-    builtin_default = spec.default
-    if spec.name == "maxRemediations" and site.remediation.enabled:
-        builtin_default = DEFAULT_REMEDIATIONS
-    return site.parameters.get(spec.name, builtin_default)
+    return derive_site_parameters(site).get(spec.name, spec.default)
 
 
 def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
@@ -67,10 +66,9 @@ def _site_wide_values(site: Site) -> dict[str, str]:
         if varies_by_cluster(site, spec):  # the WorkflowTemplate has no default for such a parameter
             defaults[spec.name] = parameter_default(site, spec) or ""
 
-    defaults |= _notify_parameters(site.notify)
-    defaults |= site.windows_of_runs
-    if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
-        defaults["deadline"] = site.argo.deadline
+    for name, value in derive_site_parameters(site).items():
+        if name not in CONFIGURABLE_PARAMETERS:  # those are arguments of the WorkflowTemplate
+            defaults[name] = value
     return defaults
 
 
@@ -78,14 +76,9 @@ def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
     """Return the default run parameter values, and those of each cluster that has its own."""
     by_cluster = {_ALL_CLUSTERS: _site_wide_values(site)}
     for cluster in site.clusters:
-        values = site.own_parameters(cluster) | _notify_parameters(cluster.notify)
-        if values:
+        if values := site.own_parameters(cluster):
             by_cluster[f"{cluster.namespace}/{cluster.name}"] = values
     return by_cluster
-
-
-def _notify_parameters(notify: Notification | None) -> dict[str, str]:
-    return {"notify": notify.receiver, "notifySecret": notify.secret} if notify else {}
 
 
 def needs_config_maps(site: Site) -> bool:

@@ -16,21 +16,22 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Annotated
 
-from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
+from pydantic import AfterValidator, Field, PlainSerializer, PlainValidator, ValidationError
 
 from guards.core.rollout.rules.strategy import resolve_machine_count
-from guards.parameters import DEFAULT_REMEDIATIONS, Scope
+from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Scope
 from guards.shared.canary import pool_key
-from guards.shared.check_specs import decode_checks
+from guards.shared.check_specs import decode_checks, encode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.parameter_specs import CanaryText, HooksText
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import INITIAL_TEMPLATE, START_TIME
+from workflows.rehearse.surroundings import simulated_check
 from workflows.site import Cluster, Site
 from workflows.site.sections.forms import OBJECT_NAME, PATTERN_DESCRIPTIONS, ConfigSection, Provider, Version
-from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS, RunValues
+from workflows.site.sections.run_values import ParameterText, validate_parameters
 from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
 from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump
@@ -39,6 +40,16 @@ from workflows.yamls.reading import InvalidYaml
 DEFAULT_POOL_SIZE = 3  # assumed for a pool of unknown size
 
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
+
+_PARAMETERS_WITH_A_FIELD = (
+    "enforce", "controlPlaneProvider", "workerOrder", "exempt", "canary", "checks", "hooks", "windows"
+)  # fmt: skip
+_OTHER_PARAMETERS = tuple(
+    spec.name for spec in KNOBS if spec.name not in (*_PARAMETERS_WITH_A_FIELD, *PER_RUN_PARAMETERS)
+)
+"""The run parameters that a blueprint passes on unchanged. A new parameter is one of them."""
+_UNSAVED_PARAMETERS = {"siteValues", "notify", "notifySecret", "waive", "volumes"}
+"""The run parameters that a snapshot file omits, because they can name hosts, claims, addresses or Secrets."""
 
 _FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten
 _FILE_HEADER = f"""\
@@ -62,6 +73,9 @@ def _validate_duration(value: object) -> timedelta:
 
 IntOrPercent = Annotated[int | str, PlainValidator(_validate_int_or_percent)]
 Duration = Annotated[timedelta, PlainValidator(_validate_duration), PlainSerializer(format_duration)]
+_OtherParameters = Annotated[
+    dict[str, ParameterText], AfterValidator(lambda values: validate_parameters(values, _OTHER_PARAMETERS))
+]
 
 
 class Pool(ConfigSection):
@@ -95,7 +109,7 @@ class Blueprint(ConfigSection):
     enforce: bool | None = None
     control_plane_provider: Provider | None = None
     """The control-plane provider. Absent for the default, `talos`."""
-    parameters: RunValues = Field(default={})
+    parameters: _OtherParameters = Field(default={})
     canary: CanaryText | None = None
     """The soak times and approval stops for enforce mode, in the format of the run parameter `canary`."""
     checks: tuple[str, ...] | None = Field(default=None, strict=False)
@@ -113,7 +127,7 @@ class Blueprint(ConfigSection):
         exempt_keys = values.get("exempt", "").split(",")
         exempt_worker_names = [unique_pool_name(_pool_name_from_key(key), self.control_plane) for key in exempt_keys]
         update: dict[str, object] = {
-            "parameters": {name: values[name] for name in CONFIGURABLE_PARAMETERS if values.get(name)},
+            "parameters": {name: values[name] for name in _OTHER_PARAMETERS if values.get(name)},
             "workers": tuple(_with_exemption(pool, pool.name in exempt_worker_names) for pool in self.workers),
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
@@ -148,6 +162,25 @@ class Blueprint(ConfigSection):
         for name in ("canary", "hooks", "windows"):
             update[name] = values.get(name) or None
         return self.model_copy(update=update)
+
+    def run_parameters(self) -> dict[str, str]:
+        """Return what `with_run_parameters` was given, with stand-ins for the checks, and without the windows."""
+        stable_for = self.stable_for or {}
+        checks = [simulated_check(name, stable_for.get(name, timedelta(0))) for name in self.checks or ()]
+        values = {
+            "clusterName": self.cluster,
+            "clusterNamespace": self.namespace,
+            **self.parameters,
+            "enforce": "true" if self.enforce else "false",
+            "workerOrder": ",".join(pool.name for pool in self.workers),
+            "exempt": self.exempt,
+            "canary": self.canary or "",
+            "checks": encode_checks(checks),
+            "hooks": self.hooks or "",
+        }
+        if self.control_plane_provider:
+            values["controlPlaneProvider"] = self.control_plane_provider
+        return values
 
     @property
     def pools(self) -> tuple[Pool, ...]:
@@ -264,7 +297,7 @@ def blueprint_from_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[
         control_plane=control_plane,
         workers=tuple(workers),
     )
-    values = default_run_parameters(site, cluster.namespace, cluster.name)
+    values = simulated_run_parameters(site, cluster.namespace, cluster.name)
     return blueprint.with_run_parameters(values), _assumed_sizes(cluster)
 
 
@@ -293,11 +326,15 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
     return sizes
 
 
-def default_run_parameters(site: Site, namespace: str, cluster: str) -> dict[str, str]:
-    defaults = {}
-    if site.remediation.enabled:
-        defaults["maxRemediations"] = DEFAULT_REMEDIATIONS
-    return defaults | site.parameters_of(namespace, cluster)
+def simulated_run_parameters(
+    site: Site, namespace: str, cluster: str, arguments: Mapping[str, str] | None = None
+) -> dict[str, str]:
+    """Return the cluster's run parameters, with the two limits that Argo and the pods' mounts put on a real run."""
+    values = site.parameters_of(namespace, cluster) | dict(arguments or {})
+    values["deadline"] = site.argo.deadline  # where the export leaves it to Argo, the simulated steps apply it
+    if not site.remediation.enabled:
+        values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
+    return values
 
 
 # Snapshot files
@@ -311,7 +348,9 @@ def write_snapshot(blueprint: Blueprint, path: Path) -> None:
     """Raises BadSnapshot instead of overwriting a file that is not a snapshot. May also raise OSError."""
     if path.exists() and not _is_snapshot(path):
         raise BadSnapshot(f"{path} already exists and is not a snapshot")
-    document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
+    document = blueprint.model_dump(
+        mode="json", by_alias=True, exclude_none=True, exclude={"parameters": _UNSAVED_PARAMETERS}
+    )
     path.write_text(_FILE_HEADER.format(path=path) + dump(document), encoding="utf-8")
 
 

@@ -11,12 +11,11 @@ the first worker pool that the commit changes. An invalid choice raises ValueErr
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import NamedTuple
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
-from guards.shared.check_specs import encode_checks
 from guards.shared.messages.text import did_you_mean
 from guards.simulator.rehearsals.catalogue import FAULTS
 from guards.simulator.rehearsals.fault import Fault, FaultContext, first_successor_name
@@ -25,11 +24,22 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import KUBEADM, SIDEROLABS
 from guards.simulator.world import START_TIME
 from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool
-from workflows.rehearse.play import PreparedRun, build_run_parameters, format_flags, may_remediate, prepare_scenario
-from workflows.rehearse.surroundings import simulated_check
+from workflows.rehearse.play import (
+    EXAMPLE_PARAMETERS,
+    PreparedRun,
+    apply_sync_period,
+    build_run_parameters,
+    format_flags,
+    may_remediate,
+    omit_unsimulated,
+    prepare_scenario,
+)
 
 EXAMPLE_CLUSTER = Blueprint(
-    cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
+    cluster="homelab",
+    control_plane=Pool(name="homelab-cp"),
+    workers=(Pool(name="homelab-workers"),),
+    parameters=EXAMPLE_PARAMETERS,
 )
 
 FAULTS_BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
@@ -132,6 +142,7 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
         provider=parameters.control_plane_provider,
         start=start,
     )
+    apply_sync_period(simulation, parameters)
     for pool in pools:
         simulation.change_pool_spec(pool.name, version=_next_patch(blueprint.version))
     return simulation
@@ -213,7 +224,7 @@ def _merge_parameter_values(
     blueprint: Blueprint, injections: Sequence[_FaultInjection], overrides: Mapping[str, str]
 ) -> dict[str, str]:
     """Return the cluster's own parameters, overridden by those that the faults need, and then by the user's."""
-    values = _cluster_parameters(blueprint)
+    values = omit_unsimulated(blueprint.run_parameters())
     for fault, pool in injections:
         is_remediation_off = values.get("maxRemediations", "0") == "0"
         if fault.allows_remediation and is_remediation_off:
@@ -222,30 +233,6 @@ def _merge_parameter_values(
         for name, template in fault.parameters.items():
             values[name] = template.format(newcomer=successor)
     return values | dict(overrides)
-
-
-def _cluster_parameters(blueprint: Blueprint) -> dict[str, str]:
-    values = {
-        "clusterName": blueprint.cluster,
-        "clusterNamespace": blueprint.namespace,
-        **blueprint.parameters,
-        "enforce": "true" if blueprint.enforce else "false",
-        "workerOrder": ",".join(pool.name for pool in blueprint.workers),
-    }
-    if blueprint.control_plane_provider:
-        values["controlPlaneProvider"] = blueprint.control_plane_provider
-    if blueprint.canary:
-        values["canary"] = blueprint.canary
-    if blueprint.exempt:
-        values["exempt"] = blueprint.exempt
-
-    stable_for = blueprint.stable_for or {}
-    check_names = blueprint.checks or ()
-    checks = [simulated_check(name, stable_for.get(name, timedelta(0))) for name in check_names]
-    values["checks"] = encode_checks(checks)
-    values["hooks"] = blueprint.hooks or ""
-    values.pop("requiredConditions", None)  # the controllers that set them are not simulated
-    return values
 
 
 # The title

@@ -18,11 +18,15 @@ from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_chec
 from workflows.rehearse.workflow import SimulatedWorkflow
 
 _WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
-"""A run needs these to hold the Lease, which it must do to remediate or grant permits."""
+"""A run needs these to hold the Lease, which it must do to remediate, grant permits or count its time across steps."""
 _RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
 _STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 """The health check that protects a scenario's replicated volume in enforce mode."""
 _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
+_UNSIMULATED_PARAMETERS = ("preconditions", "requiredConditions", "rebootFreed")
+"""The run parameters that need objects or controllers which the simulator lacks."""
+EXAMPLE_PARAMETERS = {"syncPeriod": "1m"}
+"""The example cluster's controllers are as `install` leaves them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +70,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         lines=workflow.log_lines,
         copies=copies,
         frames=recorder.frames(),
+        sync_period=prepared.parameters.sync_period,
     )
 
 
@@ -83,8 +88,11 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
         raise ValueError(f"unknown scenario {name!r}{hint}")
 
     scenario = SCENARIOS[name]
-    parameters = build_run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
+    parameters = build_run_parameters(
+        {"clusterName": CLUSTER, **EXAMPLE_PARAMETERS, **scenario.parameters, **overrides}
+    )
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
+    apply_sync_period(simulation, parameters)
     if simulation.volume and parameters.enforce:
         parameters = parameters.model_copy(update={"checks": encode_checks([_STORAGE_CHECK])})
 
@@ -104,10 +112,20 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
     if values.get("enforce") != "true":
         values = {name: value for name, value in values.items() if name not in _ENFORCE_ONLY_PARAMETERS}
     parameters = Parameters.model_validate(values)
-    if may_remediate(parameters) or parameters.enforce:
+    if may_remediate(parameters) or parameters.enforce or parameters.deadline:
         defaults = {"nodeName": _RUNNER_NODE, **_WORKFLOW_IDENTITY}
         return Parameters.model_validate({**defaults, **values})
     return parameters
+
+
+def omit_unsimulated(values: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
+
+
+def apply_sync_period(simulation: Simulation, parameters: Parameters) -> None:
+    """Give the simulated controllers the sync period that the run expects of them, if it knows one."""
+    if parameters.sync_period:
+        simulation.sync_period_seconds = parameters.sync_period.total_seconds()
 
 
 def may_remediate(parameters: Parameters) -> bool:

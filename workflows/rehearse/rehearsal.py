@@ -6,7 +6,7 @@ downtime. The frames record the simulation's true state, not what the workflow's
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import pairwise
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -118,6 +118,8 @@ class Rehearsal(_Model):
     """The `rehearse` arguments that reproduce this run, without the seed."""
     frames: tuple[Frame, ...] = Field(exclude=True)
     """The state of all servers at each change, for the table and chart views."""
+    sync_period: timedelta = Field(default=timedelta(0), exclude=True)
+    """That of the simulated controllers, or 0 if it is unknown."""
 
     @property
     def arguments_with_seed(self) -> str:

@@ -4,6 +4,7 @@ The default view has one row per machine, followed by the run's result. The log 
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
 from textwrap import wrap
 from threading import Event
 from typing import TYPE_CHECKING, NamedTuple
@@ -23,8 +24,10 @@ _FRAME_SECONDS = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
 _MAX_ANIMATION_SECONDS = 15.0  # however large the pools are
 _FIXED_COLUMNS = 40  # what a row of the table needs besides its two machine names
-_ROUTINE_RULES = ("next", "budget", "quorum")
+_ROUTINE_RULES = ("next", "budget", "quorum", "order", "replacement")
 """The rules that every rollout in enforce mode logs. The summary omits them, because its table shows their effect."""
+_ROUTINE_BACK_OFF = timedelta(minutes=1)
+"""With a sync period up to this, a controller uses its permit before a person could prompt it."""
 _OVERLAP_RULE = "G3"  # tolerates a brief overlap of two control-plane replacements
 
 _READY_AT_WIDTH = len("shutting down")  # the column also shows a server's state, of which this is the longest
@@ -255,6 +258,8 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
     rules_seen = set(_ROUTINE_RULES if rehearsal.enforce else ())
+    if timedelta(0) < rehearsal.sync_period <= _ROUTINE_BACK_OFF:
+        rules_seen.add("back-off")
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)

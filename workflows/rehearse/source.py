@@ -17,6 +17,7 @@ from guards.flags import BadInput
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
+from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
 from guards.kube.capi.teardown import read_drain_timeout
@@ -24,6 +25,7 @@ from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
+from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
@@ -34,8 +36,8 @@ from workflows.rehearse.blueprint import (
     Blueprint,
     Pool,
     blueprint_from_site,
-    default_run_parameters,
     read_snapshot,
+    simulated_run_parameters,
     unique_pool_name,
     version_or_default,
     write_snapshot,
@@ -138,7 +140,7 @@ class ClusterSource:
             return {}
         print_message(f"{problem}; using the parameters in {self.options.site or DEFAULT_SITE_FILE}")
         parameters = target.parameters
-        return default_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
+        return simulated_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
 
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
@@ -292,6 +294,9 @@ def _read_applied_parameters(cluster: ManagementCluster, namespace: str, target:
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         read_config_map = config_map_reader(cluster, namespace)
-        return dict(read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map))
+        values = read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map)
     except (Forbidden, NotFound, NotServed):
         return None
+    # Where the template leaves the deadline to Argo, the simulated steps apply it.
+    deadline = read_active_deadline(template)
+    return {"deadline": format_duration(deadline), **values} if deadline else dict(values)

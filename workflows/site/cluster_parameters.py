@@ -1,19 +1,38 @@
-"""Derive a cluster's run parameters from the config file.
+"""Derive the run parameters from the config file. The export, the simulations and the commands all get them here.
 
 The steps never read `rollout.yaml`. Each setting reaches them as a run parameter, whose value is text: a word, a list
 with separators, or JSON.
 """
 
 from guards.kube.capi.control_planes import registry
-from guards.parameters import AutomaticRuns
+from guards.parameters import DEFAULT_REMEDIATIONS, AutomaticRuns
 from guards.shared.check_specs import encode_checks
 from guards.shared.storage import encode_storage, encode_volumes
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster, iter_pool_entries
+from workflows.site.sections.installation import Notification
 from workflows.site.sections.waits import CanaryConfig, encode_canary
 from workflows.site.storage_levels import cluster_storage_entries, storage_waivers, volume_declarations
+
+
+def derive_site_parameters(site: SiteKeys) -> dict[str, str]:
+    """Return the run parameters of every cluster that has no value of its own, whether it is listed or not."""
+    parameters = {}
+    if site.remediation.enabled:
+        parameters["maxRemediations"] = DEFAULT_REMEDIATIONS
+    parameters |= site.parameters
+    parameters |= _notify_parameters(site.notify)
+    if site.windows:
+        parameters["windows"] = "; ".join(site.windows)
+    if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
+        parameters["deadline"] = site.argo.deadline
+    return parameters
+
+
+def _notify_parameters(notify: Notification | None) -> dict[str, str]:
+    return {"notify": notify.receiver, "notifySecret": notify.secret} if notify else {}
 
 
 def explicit_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
@@ -45,7 +64,7 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
         parameters["automaticRuns"] = _automatic_runs(site, cluster).value
     if site.enforces(cluster):
         parameters |= _enforce_mode_parameters(site, cluster)
-    return parameters
+    return parameters | _notify_parameters(cluster.notify)
 
 
 def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:

@@ -250,3 +250,14 @@ class SiteKeys(ConfigSection):
 
     def clusters_in(self, namespace: str) -> tuple[Cluster, ...]:
         return tuple(cluster for cluster in self.clusters if cluster.namespace == namespace)
+
+    @property
+    def waits(self) -> bool:
+        """Whether the config lets a run wait on purpose.
+
+        With `maxConcurrentClusters`, a run can wait for other clusters. In enforce mode it can wait for heartbeats,
+        which the `connect` command can enable at any time, without a change to the exported manifests.
+
+        If a run can wait, the steps enforce `argo.deadline` instead of Argo, which would also count the waits.
+        """
+        return bool(self.max_concurrent_clusters or self.enforced)

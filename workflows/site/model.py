@@ -24,7 +24,12 @@ from guards.shared.canary import parse_canary
 from guards.shared.messages.text import short_repr
 from workflows.site.added_hooks import as_hook, fields_with_added_hooks
 from workflows.site.check_levels import collect_cluster_checks, require_valid_checks
-from workflows.site.cluster_parameters import cluster_canary_json, derive_cluster_parameters, explicit_parameters
+from workflows.site.cluster_parameters import (
+    cluster_canary_json,
+    derive_cluster_parameters,
+    derive_site_parameters,
+    explicit_parameters,
+)
 from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import format_errors, located_error, read_document
 from workflows.site.hook_levels import hooks_parameter, merge_phase_hooks, require_valid_hooks
@@ -260,20 +265,9 @@ class Site(SiteKeys):
                     return True
         return False
 
-    @property
-    def waits(self) -> bool:
-        """Whether the config lets a run wait on purpose.
-
-        With `maxConcurrentClusters`, a run can wait for other clusters. In enforce mode it can wait for heartbeats,
-        which the `connect` command can enable at any time, without a change to the exported manifests.
-
-        If a run can wait, the steps enforce `argo.deadline` instead of Argo, which would also count the waits.
-        """
-        return bool(self.max_concurrent_clusters or self.enforced)
-
     def parameters_of(self, namespace: str, name: str) -> dict[str, str]:
-        """Return a cluster's default run parameters. An unlisted cluster gets the top-level ones."""
-        defaults: dict[str, str] = self.windows_of_runs | self.parameters
+        """Return the run parameters that the export gives a cluster. An unlisted cluster gets the top-level ones."""
+        defaults = derive_site_parameters(self)
         for cluster in self.clusters_in(namespace):
             if cluster.name == name:
                 return defaults | self.own_parameters(cluster)
@@ -281,11 +275,8 @@ class Site(SiteKeys):
 
     @property
     def windows_of_runs(self) -> dict[str, str]:
-        """The `windows` run parameter, built from the config file's top-level maintenance windows.
-
-        Empty if it has none.
-        """
-        return {"windows": "; ".join(self.windows)} if self.windows else {}
+        """The `windows` run parameter of the config file's top-level maintenance windows. Empty if it has none."""
+        return {name: value for name, value in derive_site_parameters(self).items() if name == "windows"}
 
 
 def _format_validation_error(error: ValidationError) -> str:

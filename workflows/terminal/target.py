@@ -77,7 +77,7 @@ def build_target(
         )
 
     is_listed = parameters.cluster_namespace in _find_cluster_namespaces(site, cluster_name)
-    remediates = _remediates(site, parameters, site_defaults | arguments) if is_listed else None
+    remediates = parameters.max_remediations > 0 if is_listed else None
     flag_warnings = tuple(_unused_parameter_warnings(parameters, arguments, remediates=remediates))
     return Target(
         parameters,
@@ -95,13 +95,6 @@ def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:
         return ""
     names = [cluster.name for cluster in site.clusters]
     return f"{name} is not in the config file{did_you_mean(name, names)}"
-
-
-def _remediates(site: "Site", parameters: Parameters, given_values: dict[str, str]) -> bool:
-    """Return whether the run of a cluster that the config file lists may remediate machines."""
-    if "maxRemediations" in given_values:
-        return parameters.max_remediations > 0
-    return site.remediation.enabled
 
 
 def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: ErrorHints) -> dict[str, str]:

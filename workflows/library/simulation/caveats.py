@@ -39,7 +39,6 @@ def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
     setting_by_feature = {
         "hosts.rebootFreed": parameters.reboot_freed,
-        "syncPeriod": parameters.sync_period,
         "notify": site.notify or cluster.notify,
         "customize": site.customize,
         "maxConcurrentClusters": site.max_concurrent_clusters,

@@ -17,7 +17,7 @@ from workflows.rehearse.blueprint import (
     Blueprint,
     Pool,
     blueprint_from_site,
-    default_run_parameters,
+    simulated_run_parameters,
     worker_sizes,
 )
 from workflows.site import Cluster, Site
@@ -42,7 +42,7 @@ def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) 
     control_plane = _build_pool(control_plane_name, sizes.pop(CONTROL_PLANE))
     pools = tuple(_build_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
-    parameters = default_run_parameters(site, cluster.namespace, cluster.name)
+    parameters = simulated_run_parameters(site, cluster.namespace, cluster.name)
     return blueprint.with_run_parameters(parameters), pools_of_assumed_size
 
 

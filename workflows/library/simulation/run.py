@@ -37,17 +37,15 @@ from workflows.library.simulation.faults import Fault, FaultInjector
 from workflows.library.simulation.hooks import HookKey, SimulatedHooks
 from workflows.library.simulation.pools import build_blueprint, build_full_size_blueprint, select_changed_pools
 from workflows.library.simulation.results import MomentRecorder, SimulatedRun
-from workflows.rehearse.blueprint import default_run_parameters
+from workflows.rehearse.blueprint import simulated_run_parameters
 from workflows.rehearse.own import start_upgrade
-from workflows.rehearse.play import build_run_parameters, may_remediate
+from workflows.rehearse.play import build_run_parameters, may_remediate, omit_unsimulated
 from workflows.rehearse.show import format_log
 from workflows.rehearse.surroundings import HookAttempt, SimulatedEnvironment
 from workflows.rehearse.workflow import SimulatedWorkflow
 from workflows.site import Cluster, Site
 from workflows.site.model import as_exportable_site
 
-_UNSIMULATED_PARAMETERS = ("preconditions", "requiredConditions", "rebootFreed")
-"""The run parameters that need objects or controllers which the simulator lacks."""
 # Polls take most of a simulation's time, so a simulated run polls less often than a real one. Each change and each
 # timer still causes a poll.
 _POLL_INTERVAL = "2m"
@@ -183,15 +181,8 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
 
 def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
-    values = {
-        "pollInterval": _POLL_INTERVAL,
-        **default_run_parameters(site, cluster.namespace, cluster.name),
-        **arguments,
-        "deadline": site.argo.deadline,
-    }
-    if not site.remediation.enabled:
-        values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
-    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
+    values = simulated_run_parameters(site, cluster.namespace, cluster.name, arguments)
+    simulated = {"pollInterval": _POLL_INTERVAL} | omit_unsimulated(values)
     if WORKLOADS_ENTRY in values.get("preconditions", "").split(","):
         simulated["preconditions"] = WORKLOADS_ENTRY  # the only one for which the simulator has objects
     return simulated

@@ -12,11 +12,11 @@ CONFIGURABLE_PARAMETERS = tuple(spec.name for spec in USER_PARAMETER_SPECS if sp
 """Names of the run parameters that the config file may set."""
 
 
-def _validate_parameters(parameters: dict[str, str]) -> dict[str, str]:
+def validate_parameters(parameters: dict[str, str], known_names: tuple[str, ...]) -> dict[str, str]:
     for name in parameters:
-        if name not in CONFIGURABLE_PARAMETERS:
-            choices = ", ".join(CONFIGURABLE_PARAMETERS)
-            hint = did_you_mean(name, CONFIGURABLE_PARAMETERS) or f", expected one of {choices}"
+        if name not in known_names:
+            choices = ", ".join(known_names)
+            hint = did_you_mean(name, known_names) or f", expected one of {choices}"
             raise ValueError(f"{name}: not a configurable run parameter{hint}")
 
     # The steps' parser validates the values. It requires a cluster name, so it gets a dummy.
@@ -32,6 +32,8 @@ def _as_text(value: object) -> object:
     return str(value).lower() if isinstance(value, int | float) else value
 
 
-_Text = Annotated[str, BeforeValidator(_as_text, json_schema_input_type=str | int | bool)]
-RunValues = Annotated[dict[str, _Text], AfterValidator(_validate_parameters)]
+ParameterText = Annotated[str, BeforeValidator(_as_text, json_schema_input_type=str | int | bool)]
+RunValues = Annotated[
+    dict[str, ParameterText], AfterValidator(lambda values: validate_parameters(values, CONFIGURABLE_PARAMETERS))
+]
 """Run parameters as name -> string, as in the WorkflowTemplate, validated with the steps' own parser."""
