@@ -8,7 +8,9 @@ that keeps it on the machines' own disks, such as Longhorn's. That is probably a
 from collections.abc import Iterator
 
 from guards.core.wording import join_truncated
-from guards.parameters import Remediate
+from guards.flags import read_parameters
+from guards.parameters import Parameters, Remediate
+from guards.shared.durations import format_duration
 from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.messages.text import did_you_mean
 from guards.shared.storage import Data, StorageKind
@@ -28,6 +30,7 @@ def collect_setting_notes(site: Site) -> Iterator[str]:
     yield from _worker_order_notes(site)
     yield from _exemption_typo_notes(site)
     yield from _ineffective_setting_notes(site)
+    yield from _late_stuck_after_notes(site)
     yield from _storage_conflict_warnings(site)
     yield from _ignored_storage_warnings(site)
     yield from external_volume_warnings(site)
@@ -125,6 +128,32 @@ def _unmatched_waiver_notes(site: Site) -> Iterator[str]:
         yield f"not checked: whether these waivers match anything, which a run logs [{names}]"
 
 
+def _late_stuck_after_notes(site: Site) -> Iterator[str]:
+    """Yield a note if a run times out before a machine counts as stuck, with the clusters concerned."""
+    affected_clusters: dict[str, list[str]] = {}
+    for cluster in site.clusters:
+        values = site.parameters_of(cluster.namespace, cluster.name)
+        if text := _describe_late_stuck_after(read_parameters({"clusterName": cluster.name, **values})):
+            affected_clusters.setdefault(text, []).append(f"{cluster.namespace}/{cluster.name}")
+    for text, clusters in affected_clusters.items():
+        yield f"in {join_truncated(clusters)}, {text}"
+
+
+def _describe_late_stuck_after(parameters: Parameters) -> str:
+    timeouts = {"controlPlaneTimeout": parameters.control_plane_timeout, "workersTimeout": parameters.workers_timeout}
+    too_short = [name for name, timeout in timeouts.items() if timeout <= parameters.stuck_after]
+    if not too_short:
+        return ""
+    limits = " and ".join(f"{name} ({format_duration(timeouts[name])})" for name in too_short)
+    effect = "a run times out before it reports a stuck machine"
+    if parameters.max_remediations:
+        effect = "a run refuses to start, because it could never remediate"
+    return (
+        f"stuckAfter ({format_duration(parameters.stuck_after)}) is not shorter than {limits}, so {effect}. "
+        f"Next: raise {' and '.join(too_short)} under parameters, or lower stuckAfter"
+    )
+
+
 def _storage_conflict_warnings(site: Site) -> Iterator[str]:
     """Yield one warning for each contradiction, with the clusters that have it.
 
@@ -188,7 +217,7 @@ def _describe_ignored_lines(site: Site, cluster: Cluster) -> Iterator[str]:
 def _erasure_circumstances(site: Site, cluster: Cluster) -> RemovalCircumstances:
     """Return what the config file reveals about the ways in which the cluster's disks can be erased."""
     parameters = site.parameters_of(cluster.namespace, cluster.name)
-    remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
+    remediates = site.remediation.enabled and int(parameters["maxRemediations"]) > 0
     return RemovalCircumstances(
         disk_erasure=SIDERO_ERASURE if cluster.uses_sidero else None,
         remediation_may_delete=remediates and parameters.get("remediate") != Remediate.REBOOT,

@@ -5,6 +5,7 @@ import pytest
 from guards.flags import read_parameters
 from guards.parameters import KNOBS
 from guards.shared.site_values import read_site_values
+from workflows.exporter.setting_notes import collect_setting_notes
 from workflows.manifests.settings import format_site_values, parameter_default
 from workflows.site import Site
 
@@ -40,3 +41,20 @@ def test_configured_maintenance_windows_are_passed_to_workflow_steps_and_to_the_
     assert (
         read_parameters({"clusterName": "homelab", "siteValues": format_site_values(found)}).windows == told["windows"]
     )
+
+
+@pytest.mark.parametrize(
+    ("parameters", "too_short"),
+    [
+        ({"stuckAfter": "2h"}, ["controlPlaneTimeout", "workersTimeout"]),
+        ({"stuckAfter": "45m"}, ["controlPlaneTimeout"]),
+        ({"workersTimeout": "20m"}, ["workersTimeout"]),
+        ({"stuckAfter": "44m"}, []),
+        ({"stuckAfter": "2h", "controlPlaneTimeout": "3h", "workersTimeout": "3h"}, []),
+    ],
+)
+def test_export_notes_a_timeout_that_comes_before_stuck_after(
+    site: Site, parameters: dict[str, str], too_short: list[str]
+) -> None:
+    notes = " ".join(note for note in collect_setting_notes(changed(site, parameters)) if "stuckAfter" in note)
+    assert [name for name in ("controlPlaneTimeout", "workersTimeout") if name in notes] == too_short
