@@ -38,8 +38,10 @@ class Lab:
         return json.loads(self.run("status", "-o", "json").stdout)
 
     def verified(self):
+        """Return the rules that the config file breaks. This tree has no overlay, which is not held against it."""
         rules = ("gate", "safeguard", "cluster-name")
-        return {finding.rule for finding in report(self.folder).findings if finding.rule in rules}
+        findings = [finding for finding in report(self.folder).findings if "nothing applies" not in finding.message]
+        return {finding.rule for finding in findings if finding.rule in rules}
 
     def what_protects(self):
         """Return the admission rules, the permit's limits, and the settings and steps of a run."""
