@@ -63,7 +63,7 @@ hook:
   do: Wait for a running hook. After a [failure](troubleshooting.md#a-failed-hook), read its log with `capi-rollout explain`, fix the cause,
     and submit a run. If an `afterRollout` hook has failed, do its work by hand. **Skipping a hook or a storage step can lose data.**
 invariant:
-  means: An independent check found that a permit would break a safety rule. This is a bug, and the run exits with code 1.
+  means: An independent check found that a permit would break a safety rule, such as etcd's quorum or the protection of a last copy. This is a bug, and the run exits with code 1.
   do: Report it with the output of `capi-rollout explain -o json`. Do not override the gate for that machine.
 maintenance:
   means: A Machine is paused or has the `cluster.x-k8s.io/skip-remediation` annotation, so no run removes it.

@@ -9,6 +9,8 @@ written only if all of this is true immediately beforehand:
 3. The permit violates no safety invariant. This is a second check, independent of the rules that chose it.
 4. The poll on which the permit is based is at most `MAX_SNAPSHOT_AGE` old.
 
+A renewal repeats the part of the second check that concerns volumes.
+
 A `Gate` is the parsed RolloutPermit. A revoked permit stays in it for a grace period, because a removal that was
 already admitted can still take effect.
 """
@@ -22,7 +24,7 @@ from guards.core.explain.gate_summary import summarize_gate
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.records import current_records
 from guards.core.history import PermitChanged
-from guards.core.invariants.check import find_permit_violations
+from guards.core.invariants.check import Violation, find_permit_violations, find_renewal_violations
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import ReplacementRecords
@@ -78,10 +80,13 @@ class PermitWriter:
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
         is_same_writer = old_gate.last_writer_workflow == new_gate.last_writer_workflow
         only_revokes_own_permits = is_same_writer and revoked_grants and not added_grants
+        with_new_expiry = _permits_with_new_expiry(old_gate, new_gate)
         if not only_revokes_own_permits:
-            self._require_the_lease(grants_or_renews=bool(added_grants) or _has_new_expiry(old_gate, new_gate))
+            self._require_the_lease(grants_or_renews=bool(added_grants or with_new_expiry))
         for grant in added_grants:
             self._require_safe(poll, new_gate, grant.permit)
+        for permit in with_new_expiry:
+            _require_no_violation(permit, find_renewal_violations(poll.snapshot, poll.parameters, permit))
         new_gate = self._with_revocation_times(new_gate, revoked_grants)
 
         write_gate(self.cluster, new_gate)  # a Conflict if anybody has written it since this poll read it
@@ -139,10 +144,7 @@ class PermitWriter:
         if not self._lease_has_installations(poll):
             raise PermitWithheld("the Lease does not record yet which installation the run may reboot")
 
-        violated_invariants = find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit)
-        if violated_invariants:
-            causes = "; ".join(f"{violation.invariant}: {violation.message}" for violation in violated_invariants)
-            raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
+        _require_no_violation(permit, find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit))
         if age_on_both_clocks(self.clock, poll.now, poll.snapshot.server_clock_offset) > MAX_SNAPSHOT_AGE:
             raise PermitWithheld("the API server answers too slowly for current lists")
 
@@ -190,9 +192,15 @@ def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[PermitGrant], s
     return new_grants - old_grants, old_grants - new_grants
 
 
-def _has_new_expiry(old_gate: Gate, new_gate: Gate) -> bool:
+def _permits_with_new_expiry(old_gate: Gate, new_gate: Gate) -> list[Permit]:
     old_expiries = {permit.expires_at for permit in old_gate.permits}
-    return any(permit.expires_at not in old_expiries for permit in new_gate.permits)
+    return [permit for permit in new_gate.permits if permit.expires_at not in old_expiries]
+
+
+def _require_no_violation(permit: Permit, violations: list[Violation]) -> None:
+    if violations:
+        causes = "; ".join(f"{violation.invariant}: {violation.message}" for violation in violations)
+        raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
 
 
 def _unrevoked_grants(permits: Iterable[Permit]) -> set[PermitGrant]:

@@ -1,7 +1,7 @@
 """What must be true of every new permit, checked just before it is written. docs/design/safety.md explains why.
 
-This is a second opinion. It shares no logic with the gate's holds, which are stricter. So a violation is a bug in the
-holds, and never a reason to wait. The checks assume the worst case, in which every usable permit is used.
+This is a second opinion. It shares no logic with the gate's holds and waits, which are stricter. So a violation is a
+bug in those, and never a reason to wait. The checks assume the worst case, in which every usable permit is used.
 
 Each `_check_*` function states its invariant in its docstring, and returns the violation if there is one.
 """
@@ -18,12 +18,15 @@ from guards.core.invariants.removals import (
     is_available,
     is_permit_for,
     names_at_risk,
+    names_to_wipe,
 )
 from guards.core.invariants.usable_permits import find_usable_permits
 from guards.core.model import Pool, Ready, Snapshot
+from guards.core.outcomes import Status
 from guards.core.permits import Gate, Permit
 from guards.core.replacements import Replacement
 from guards.parameters import BudgetScope, Parameters, Scope
+from guards.shared.preconditions import PER_MACHINE_PROBES, is_waived, parse_probes
 
 _MAX_REBOOT_DELAY = timedelta(seconds=90)
 """How long a Machine can still be Ready after an in-place update that reboots its host."""
@@ -67,7 +70,15 @@ def find_permit_violations(snapshot: Snapshot, parameters: Parameters, gate: Gat
     if removed_count > 0 and not is_retry:
         records = _other_replacements(gate, names_at_risk(snapshot, pool, permit), removed_count)
         violations.append(_check_replacements(snapshot, parameters, pool, usable, records))
+    violations.append(_check_probed_now(snapshot, parameters) or _check_volumes(snapshot, parameters, pool, permit))
     return [violation for violation in violations if violation is not None]
+
+
+def find_renewal_violations(snapshot: Snapshot, parameters: Parameters, permit: Permit) -> list[Violation]:
+    """Return what the renewal of an unused permit violates. Its machine may have got a volume since the grant."""
+    pool = _find_pool(snapshot, permit)
+    violation = _check_volumes(snapshot, parameters, pool, permit) if pool else None
+    return [violation] if violation else []
 
 
 def _check_quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> Violation | None:
@@ -141,6 +152,30 @@ def _check_passed_successors(snapshot: Snapshot, at_risk: Sequence[str]) -> Viol
         compared = (record.workload_baseline, available.get(record.successor_name))
         if record.passed_at and any((each.baseline, each.successor_node_name) == compared for each in failing):
             return Violation("replacement", f"a workload no longer works on {record.successor_name}")
+    return None
+
+
+def _check_probed_now(snapshot: Snapshot, parameters: Parameters) -> Violation | None:
+    """Each enabled probe of the volumes has a result from this poll."""
+    results = snapshot.probe_results
+    for probe in parse_probes(parameters.preconditions):
+        is_current = probe in results.outcomes_by_probe and results.evaluated_at == snapshot.taken_at
+        if probe in PER_MACHINE_PROBES and not is_current:
+            return Violation("data", f"the precondition {probe} has no current result")
+    return None
+
+
+def _check_volumes(snapshot: Snapshot, parameters: Parameters, pool: Pool, permit: Permit) -> Violation | None:
+    """No available machine is wiped while a probe objects to its volumes or its pool's, unless that is waived."""
+    wiped_names = names_to_wipe(snapshot, pool, permit)
+    for probe in PER_MACHINE_PROBES:
+        for outcome in snapshot.probe_results.outcomes_by_probe.get(probe, ()):
+            if outcome.status is Status.SKIPPED or is_waived(parameters.waive, outcome.rule, outcome.object_name):
+                continue
+            is_about_whole_pool = outcome.pool_reference == pool.reference and not outcome.machine_name
+            for name in wiped_names:
+                if is_about_whole_pool or outcome.machine_name == name:
+                    return Violation("data", f"{name} would be wiped, although {outcome.message}")
     return None
 
 

@@ -58,6 +58,29 @@ def names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     return [machine.name for machine in available if _deletion_rank(snapshot, pool, machine) in removed_ranks]
 
 
+def names_to_wipe(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
+    """Return the names of the available machines that the controller picks under this permit, and may delete.
+
+    Unlike `names_at_risk`, this breaks ties as a MachineSet does, by name. Otherwise a volume on the last of three
+    equal workers would seem to be at risk when the first one goes.
+    """
+    machine_set = next((candidate for candidate in pool.machine_sets if is_permit_for(permit, candidate)), None)
+    if machine_set is None:
+        # A control-plane provider chooses between an update and a replacement only once it has the permit.
+        return names_at_risk(snapshot, pool, permit)
+
+    has_surplus = sum(not machine.deleting_since for machine in snapshot.machines_in_pool(pool)) > pool.replicas
+    if machine_set.is_outdated and machine_set.updates_in_place and not has_surplus:
+        return []  # its machines move to the current MachineSet, which has room for them all
+
+    members = _machines_in_set(snapshot, pool, machine_set.uid)
+    # The machine that goes first comes last. The rank does not tell an update from a failure, so among machines of the
+    # same rank, assume that those that are not available go first.
+    members.sort(key=lambda machine: machine.name, reverse=True)
+    members.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), not is_available(machine)))
+    return [machine.name for machine in members[permit.min_replicas : machine_set.replicas] if is_available(machine)]
+
+
 def is_available(machine: Machine) -> bool:
     is_leaving_or_updating = (
         machine.deleting_since is not None or machine.is_leaving_etcd or bool(machine.in_place_update_message)

@@ -8,10 +8,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.invariants.check import find_permit_violations
+from guards.core.invariants.check import find_permit_violations, find_renewal_violations
+from guards.core.outcomes import ProbeResults, Status
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.check_specs import encode_checks
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe
 from tests.support.core.builders import after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import (
@@ -25,8 +27,9 @@ from tests.support.gate.polls import (
     record,
     sets,
     with_machine,
+    with_snapshot,
 )
-from tests.support.gate.second_check import violated_invariants
+from tests.support.gate.second_check import violated_invariants, with_objection
 
 CP_1, WORKER, OTHER_POOL = permit("cp-1"), permit("w-old", 2), permit("x-old", 2)
 NOT_UP = ["rebooting", "broken", "off", "degraded", "unmet", "hostless", "stale", "deleting", "leaving", "updating"]
@@ -752,3 +755,101 @@ def test_quorum_counts_a_new_permit_that_follows_a_used_one() -> None:
 def test_quorum_counts_an_override_that_follows_one_for_a_current_set() -> None:
     reverted = override(MACHINE_SET, "w-new", generation=1, min_replicas=2)
     assert "quorum" in violated(CP_1, cp=OLD, overrides=[reverted, override(MACHINE, "cp-3")])
+
+
+# data
+
+
+def protected(new: Permit, ages=(), **description) -> list[str]:
+    """Return the machines and pools whose volumes would forbid `new`. `ages` maps a machine to its age in days."""
+    poll = make_poll(**description)
+    for name, days in dict(ages).items():
+        poll = with_machine(poll, name, created_at=after(-86_400 * days))
+    names = [each.name for each in (*poll.snapshot.machines, *poll.snapshot.pools)]
+    return [name for name in names if "data" in violated_invariants(with_objection(poll, name), new)]
+
+
+@pytest.mark.parametrize("probe", PER_MACHINE_PROBES)
+@pytest.mark.parametrize(
+    ("status", "expected"), [(Status.FAILED, {"data"}), (Status.UNKNOWN, {"data"}), (Status.SKIPPED, set())]
+)
+def test_data_of_a_machine_is_not_wiped_against_a_probe(probe, status, expected) -> None:
+    assert violated_invariants(with_objection(make_poll(w=OLD), "w-1", probe, status), WORKER) == expected
+
+
+@pytest.mark.parametrize(
+    ("waiver", "expected"),
+    [("local-volume", set()), ("local-volume/db/*", set()), ("local-volume/db/x", {"data"}), ("last-copy", {"data"})],
+)
+def test_data_may_be_given_up_with_its_own_waiver(waiver, expected) -> None:
+    assert violated_invariants(with_objection(make_poll(w=OLD, waive=waiver), "w-1"), WORKER) == expected
+
+
+def test_data_is_protected_behind_a_waived_objection() -> None:
+    poll = with_objection(make_poll(w=OLD, waive="local-volume/db/cache"), "w-1")
+    (objection,) = poll.snapshot.probe_results.outcomes_by_probe[Probe.LOCAL_VOLUMES]
+    results = ProbeResults(poll.now, {Probe.LOCAL_VOLUMES: (replace(objection, object_name="db/cache"), objection)})
+    assert violated_invariants(with_snapshot(poll, probe_results=results), WORKER) == {"data"}
+
+
+def test_data_of_a_control_plane_machine_concerns_only_its_own_permit() -> None:
+    assert protected(permit("cp-2"), cp=OLD) == ["cp-2", "cp"]
+
+
+@pytest.mark.parametrize(("order", "first"), [("", "w-1"), ("Random", "w-1"), ("Oldest", "w-2"), ("Newest", "w-3")])
+def test_data_is_protected_on_the_worker_that_the_deletion_order_picks(order, first) -> None:
+    ages = {"w-1": 5, "w-2": 9, "w-3": 1}
+    assert protected(WORKER, ages, w=OLD, w_pool={"deletion_order": order}) == [first, "w"]
+
+
+@pytest.mark.parametrize(
+    ("new", "description", "expected"),
+    **cases({
+        "annotated": (WORKER, {"w": "old old old+marked"}, ["w-3", "w"]),
+        "in its own MachineSet": (permit("w-old", 1), {"w": "new old old"}, ["w-2", "w"]),
+        "two in one write": (WORKER, {"w": "old old old old"}, ["w-1", "w-2", "w"]),
+        "after an earlier write": (WORKER, {"w": "old old old old", "w_pool": sets(3, 0)}, ["w-2", "w"]),
+        "one that is down goes first": (WORKER, {"w": "old old old+broken"}, []),
+        "an unfilled replica": (WORKER, {"w": "old old", "w_pool": sets(3, 0)}, []),
+        "in place": (WORKER, {"w": OLD, "w_pool": sets(3, 0, updates_in_place=True)}, []),
+        "in place, beside a deleting machine": (
+            WORKER, {"w": f"{OLD} old+deleting", "w_pool": sets(3, 0, updates_in_place=True)}, []
+        ),
+        "in place, with a surplus": (
+            WORKER, {"w": f"{OLD} new", "w_pool": sets(3, 1, updates_in_place=True)}, ["w-1", "w"]
+        ),
+        "in place, until a revert": (
+            WORKER, {"w": OLD, "w_pool": sets(3, 0, updates_in_place=True, is_outdated=False)}, ["w-1", "w"]
+        ),
+        "a retry": (WORKER, {"w": OLD, "records": [record("w", "w-1")], "repairMachines": "w-1"}, ["w-1", "w"]),
+    }),
+)  # fmt: skip
+def test_data_is_protected_on_the_available_workers_that_the_permit_deletes(new, description, expected) -> None:
+    assert protected(new, **description) == expected
+
+
+def test_data_of_a_worker_that_fails_a_health_check_is_safe_while_an_updating_one_goes_first() -> None:
+    poll = with_machine(make_poll(w="old old+updating old"), "w-1", has_failed_health_condition=True)
+    assert "data" not in violated_invariants(with_objection(poll, "w-1"), WORKER)
+
+
+@pytest.mark.parametrize("probe", PER_MACHINE_PROBES)
+def test_data_needs_a_result_of_each_enabled_probe_from_this_poll(probe) -> None:
+    poll = make_poll(w=OLD, preconditions=f"images,{probe}")
+
+    def with_results(age: int, *evaluated: Probe) -> set[str]:
+        results = ProbeResults(after(-age), dict.fromkeys(evaluated, ()))
+        return violated_invariants(with_snapshot(poll, probe_results=results), WORKER)
+
+    assert with_results(0, probe) == set()
+    assert with_results(1, probe) == {"data"}
+    assert with_results(0, Probe.IMAGES) == {"data"}
+
+
+@pytest.mark.parametrize(
+    ("held", "generation", "expected"), [("w-1", 1, ["data"]), ("w-2", 1, []), ("w-1", 2, [])], ids=str
+)
+def test_data_is_checked_again_at_a_renewal_with_the_latest_results(held, generation, expected) -> None:
+    poll = with_objection(make_poll(w=OLD, w_pool=sets(3, 0, generation), preconditions="localVolumes"), held)
+    later = replace(poll.snapshot, taken_at=after(60))
+    assert [each.invariant for each in find_renewal_violations(later, poll.parameters, WORKER)] == expected

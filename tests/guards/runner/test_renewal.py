@@ -16,6 +16,7 @@ from tests.guards.runner.api_server import NAME, ApiServer
 from tests.guards.runner.test_gatekeeper import CP1, UNSAVED, W2, WRITE, Step
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, make_poll, override, permit
+from tests.support.gate.second_check import remove_wait_for_volumes, with_objection
 
 RARELY = Verdict(None, "waiting.", max_poll_interval=timedelta(hours=1))
 
@@ -49,6 +50,14 @@ def test_renewal_changes_only_the_expiry_and_logs_nothing(step: Step) -> None:
     poll_at(step, 60)
     renewed = [before["permits"][0] | {"expiresAt": "2026-01-01T12:02:25Z"}]
     assert (step.gate.raw_object["status"], len(step.events)) == (before | {"permits": renewed}, 1)
+
+
+def test_second_check_fails_the_run_instead_of_a_renewal_that_would_wipe_a_volume(step: Step, monkeypatch) -> None:
+    remove_wait_for_volumes(monkeypatch)
+    step.seconds = 60
+    verdict = step.keeper.write_permits(with_objection(step.poll(), "cp-1"), RARELY)
+    assert (verdict.exit, expiries(step)) == (1, [after(85)])
+    assert "(data: cp-1 " in verdict.message
 
 
 def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:

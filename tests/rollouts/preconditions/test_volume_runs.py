@@ -10,6 +10,7 @@ from guards.kube.lease.annotations import parse_lease_state
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from tests.support.gate.polls import make_poll
+from tests.support.gate.second_check import remove_wait_for_volumes
 from tests.support.hooks.argo import BEFORE
 from tests.support.plan.live import Live
 from tests.support.probes.served import ProbingWithHooks
@@ -71,6 +72,30 @@ def test_a_volume_that_appears_during_the_before_hook_prevents_the_permit(monkey
     lab.during(BEFORE, world.claim, "late", {"local": {}} | on("w-1"))
     lab.run(600, **ON)
     assert (len(lab.called(BEFORE)), lab.grants) == (1, [])
+
+
+@pytest.mark.parametrize(("held", "removed"), [("cp-1", []), ("w-2", [*CP, "w-1"])])
+def test_the_second_check_keeps_the_machine_if_the_wait_is_missing(monkeypatch, held, removed):
+    with_volumes(monkeypatch, held)
+    remove_wait_for_volumes(monkeypatch)
+    lab = Live("cp", "w")
+    run = lab.run(3600, **ON)
+    assert (run.exit, lab.removed, lab.unrevoked) == (1, removed, [])
+    assert f"(data: {held} " in run.sentence
+
+
+@pytest.mark.parametrize(("has_wait", "exit_code"), [(True, None), (False, 1)])
+def test_an_unused_permit_ends_when_its_machine_gets_a_volume_even_if_the_wait_is_missing(
+    monkeypatch, has_wait, exit_code
+):
+    world, lab = with_volumes(monkeypatch), Live("w")
+    if not has_wait:
+        remove_wait_for_volumes(monkeypatch)
+    lab.nudges = False
+    lab.back_off()
+    lab.after(60, lambda: world.claim("late", {"local": {}} | on("w-1")))
+    run = lab.run(1500, **ON)
+    assert (len(lab.grants), run.exit, lab.removed, lab.unrevoked) == (1, exit_code, [], [])
 
 
 def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypatch):

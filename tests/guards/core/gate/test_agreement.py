@@ -31,6 +31,7 @@ from tests.support.gate.polls import (
     with_gate,
     with_machine,
 )
+from tests.support.gate.second_check import with_objection
 
 DAY = 86_400
 ODD = sorted(STATES.keys() - {"old", "new", "v1.34", "v1.9"}) + ["just-ready", "unavailable"] * 3
@@ -114,6 +115,21 @@ def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> N
     results = [(seed, found) for seed in range(count) for found in second_opinions(draw(seed))]
     assert len(results) > count / 10
     assert [(seed, found) for seed, found in results if found] == []
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("count", [300, pytest.param(20_000, marks=pytest.mark.deep)])
+def test_second_check_accepts_every_permit_that_the_waits_allow_wherever_a_volume_is(count: int) -> None:
+    results = []
+    for seed in range(count):
+        poll = draw(seed)
+        failing = Random(seed).choice(poll.snapshot.machines)  # a health check can fail a machine that is Ready
+        poll = with_machine(poll, failing.name, has_failed_health_condition=True) if seed % 3 == 0 else poll
+        if permits_to_grant(poll, Scope.WORKERS):
+            for holder in (*poll.snapshot.machines, *poll.snapshot.pools):
+                results += [(seed, found) for found in second_opinions(with_objection(poll, holder.name))]
+    assert len(results) > count
+    assert [(seed, found) for seed, found in results if "data" in {each.invariant for each in found}] == []
 
 
 def allowed_names(poll: Poll) -> list[str]:
