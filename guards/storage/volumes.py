@@ -75,9 +75,10 @@ class Volume:
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
     is_retained: bool = False
-    """Whether its claim is gone, and its reclaim policy keeps the data on purpose.
+    """Whether it names a claim to which it is not bound, and its reclaim policy keeps any data on purpose.
 
-    Such a volume is Released or Failed, or Available while somebody binds it to a new claim of that name.
+    Such a volume is Released or Failed, or Available and pre-bound. A pre-bound one may be new and empty, but it looks
+    just like a Released one that somebody is binding to a new claim.
     """
     created_at: datetime | None = None
 

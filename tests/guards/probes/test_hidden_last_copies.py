@@ -147,13 +147,23 @@ def release(world, claim, spec, policy="Retain", phase="Released"):
 def test_retained_volume_holds_until_it_is_deleted_waived_or_disposable(world, source, state, phase):
     volume = release(world, "photos", source | on("node-w-1"), phase=phase)
     text = advice(**state)
-    assert "Released" in text
+    assert "unbound volume" in text
     assert "kubectl delete persistentvolume old-photos" in text
     assert "check" not in text
     assert waits(waive=last_waiver(text), **state) == []
     assert waits(VolumeDeclaration(None, "fast", Data.DISPOSABLE), **state) == []
     volume["metadata"]["deletionTimestamp"] = "2026-06-01T00:00:00Z"
     assert waits(**state) == []
+
+
+@pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
+def test_pre_bound_volume_may_have_data_but_is_not_called_released(world, state):
+    volume = release(world, "photos", LOCAL_PATH | on("node-w-1"), phase="Available")
+    del volume["spec"]["claimRef"]["uid"]
+    text = advice(**state)
+    assert "db/photos" in text
+    assert "Released" not in text
+    assert "deleted" not in text
 
 
 @pytest.mark.parametrize(
