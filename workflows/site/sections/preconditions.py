@@ -3,9 +3,10 @@
 import re
 from typing import Annotated
 
-from pydantic import AfterValidator, Field, field_validator, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
 
 from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, validate_waiver
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.site.sections.forms import IMAGE_REFERENCE, IMAGE_REPOSITORY, PATTERN_DESCRIPTIONS, ConfigSection, Name
 from workflows.site.sections.installation import Image
 
@@ -25,6 +26,12 @@ class DisruptionBudgets(ConfigSection):
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a read-only kubeconfig, used to read
     the workload cluster's PodDisruptionBudgets.
     """
+
+
+def _expand_budgets_switch(value: object) -> object:
+    if isinstance(value, bool):
+        return {"secret": KUBECONFIGS_SECRET} if value else None
+    return value
 
 
 class ClusterPreconditions(ConfigSection):
@@ -54,10 +61,12 @@ class Preconditions(ClusterPreconditions):
     """
     images: bool = False
     """Verify that the OS, installer and Kubernetes images exist. The step pods must be able to reach them."""
-    disruption_budgets: DisruptionBudgets | None = None
-    """Verify that no PodDisruptionBudget makes a drain impossible.
-
-    The step pods must be able to reach the workload cluster.
+    disruption_budgets: Annotated[
+        DisruptionBudgets | None,
+        BeforeValidator(_expand_budgets_switch, json_schema_input_type=bool | DisruptionBudgets | None),
+    ] = None
+    """Verify that no PodDisruptionBudget makes a drain impossible. `true` uses the kubeconfig that `connect` stores. To
+    use your own, name its Secret instead. The step pods must be able to reach the workload cluster.
     """
     local_volumes: bool = False
     """Hold a machine that has a bound node-local volume which no `storage` entry covers. Also hold a rollout
