@@ -74,11 +74,16 @@ def names_to_wipe(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
         return []  # its machines move to the current MachineSet, which has room for them all
 
     members = _machines_in_set(snapshot, pool, machine_set.uid)
-    # The machine that goes first comes last. The rank does not tell an update from a failure, so among machines of the
-    # same rank, assume that those that are not available go first.
     members.sort(key=lambda machine: machine.name, reverse=True)
-    members.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), not is_available(machine)))
-    return [machine.name for machine in members[permit.min_replicas : machine_set.replicas] if is_available(machine)]
+    members.sort(key=lambda machine: _deletion_rank(snapshot, pool, machine))  # the first to go comes last
+    picked = members[permit.min_replicas : machine_set.replicas]
+
+    # The ranks are approximate: a healthy machine that is a year old can tie with an unhealthy one, for example. A
+    # wrong guess would fail a sound rollout, so unless the set is at rest, only an annotation makes the pick certain.
+    are_all_healthy = all(is_available(machine) and not machine.has_failed_health_condition for machine in members)
+    if not are_all_healthy or len(members) > machine_set.replicas:
+        picked = [machine for machine in picked if machine.has_delete_annotation]
+    return [machine.name for machine in picked if is_available(machine)]
 
 
 def is_available(machine: Machine) -> bool:

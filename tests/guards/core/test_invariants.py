@@ -808,7 +808,13 @@ def test_data_is_protected_on_the_worker_that_the_deletion_order_picks(order, fi
         "annotated": (WORKER, {"w": "old old old+marked"}, ["w-3", "w"]),
         "in its own MachineSet": (permit("w-old", 1), {"w": "new old old"}, ["w-2", "w"]),
         "two in one write": (WORKER, {"w": "old old old old"}, ["w-1", "w-2", "w"]),
-        "after an earlier write": (WORKER, {"w": "old old old old", "w_pool": sets(3, 0)}, ["w-2", "w"]),
+        "uncertain after an earlier write": (WORKER, {"w": "old old old old", "w_pool": sets(3, 0)}, []),
+        "annotated, after an earlier write": (
+            WORKER, {"w": "old old old+marked old+marked", "w_pool": sets(3, 0)}, ["w-4", "w"]
+        ),
+        "uncertain beside one that is down": (WORKER, {"w": "old old old+off"}, []),
+        "annotated, beside one that is down": (WORKER, {"w": "old old+marked old+broken"}, ["w-2", "w"]),
+        "annotated and down": (WORKER, {"w": "old old+marked+broken old"}, []),
         "one that is down goes first": (WORKER, {"w": "old old old+broken"}, []),
         "an unfilled replica": (WORKER, {"w": "old old", "w_pool": sets(3, 0)}, []),
         "in place": (WORKER, {"w": OLD, "w_pool": sets(3, 0, updates_in_place=True)}, []),
@@ -828,9 +834,10 @@ def test_data_is_protected_on_the_available_workers_that_the_permit_deletes(new,
     assert protected(new, **description) == expected
 
 
-def test_data_of_a_worker_that_fails_a_health_check_is_safe_while_an_updating_one_goes_first() -> None:
-    poll = with_machine(make_poll(w="old old+updating old"), "w-1", has_failed_health_condition=True)
-    assert "data" not in violated_invariants(with_objection(poll, "w-1"), WORKER)
+def test_data_of_a_worker_that_fails_a_health_check_is_safe_if_a_year_old_one_goes_first() -> None:
+    poll = with_machine(make_poll(w=OLD, w_pool={"deletion_order": "Oldest"}), "w-1", created_at=after(-86_400 * 400))
+    poll = with_machine(poll, "w-3", has_failed_health_condition=True)
+    assert "data" not in violated_invariants(with_objection(poll, "w-3"), WORKER)
 
 
 @pytest.mark.parametrize("probe", PER_MACHINE_PROBES)

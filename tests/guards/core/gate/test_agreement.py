@@ -10,10 +10,11 @@ from random import Random
 import pytest
 
 from guards.core.gate.machines.accounting import outstanding_permits
-from guards.core.gate.plan import permits_to_grant
+from guards.core.gate.plan import permits_to_grant, plan
 from guards.core.gate.replacements.records import current_records
 from guards.core.gate.transitions import grant_permits
 from guards.core.invariants.check import Violation, find_permit_violations
+from guards.core.invariants.removals import names_to_wipe
 from guards.core.poll import Poll
 from guards.parameters import Scope
 from guards.shared.admission import ScaleDownGatedPools
@@ -119,17 +120,19 @@ def test_second_check_accepts_every_permit_that_the_holds_allow(count: int) -> N
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("count", [300, pytest.param(20_000, marks=pytest.mark.deep)])
-def test_second_check_accepts_every_permit_that_the_waits_allow_wherever_a_volume_is(count: int) -> None:
+def test_waits_protect_the_volumes_of_every_machine_that_the_second_check_protects(count: int) -> None:
     results = []
     for seed in range(count):
         poll = draw(seed)
         failing = Random(seed).choice(poll.snapshot.machines)  # a health check can fail a machine that is Ready
         poll = with_machine(poll, failing.name, has_failed_health_condition=True) if seed % 3 == 0 else poll
-        if permits_to_grant(poll, Scope.WORKERS):
-            for holder in (*poll.snapshot.machines, *poll.snapshot.pools):
-                results += [(seed, found) for found in second_opinions(with_objection(poll, holder.name))]
-    assert len(results) > count
-    assert [(seed, found) for seed, found in results if "data" in {each.invariant for each in found}] == []
+        for pool_plan in plan(poll):
+            for removal in pool_plan.allowed_removals:
+                for name in names_to_wipe(poll.snapshot, pool_plan.pool, removal.permit):
+                    held = [with_objection(poll, holder) for holder in (name, pool_plan.pool.name)]
+                    results.append((seed, any(removal.permit in permits_to_grant(p, Scope.WORKERS) for p in held)))
+    assert len(results) > count / 20
+    assert [seed for seed, is_still_allowed in results if is_still_allowed] == []
 
 
 def allowed_names(poll: Poll) -> list[str]:
