@@ -48,7 +48,7 @@ _OTHER_PARAMETERS = tuple(
     spec.name for spec in KNOBS if spec.name not in (*_PARAMETERS_WITH_A_FIELD, *PER_RUN_PARAMETERS)
 )
 """The run parameters that a blueprint passes on unchanged. A new parameter is one of them."""
-_UNSAVED_PARAMETERS = {"siteValues", "notify", "notifySecret", "waive", "volumes"}
+_UNSAVED_PARAMETERS = {"siteValues", "notify", "notifySecret", "preconditions", "waive", "volumes"}
 """The run parameters that a snapshot file omits, because they can name hosts, claims, addresses or Secrets."""
 
 _FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten

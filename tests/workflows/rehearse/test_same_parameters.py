@@ -43,7 +43,7 @@ soak: 10m
 syncPeriod: 2m
 stopUntilSubmit: true
 hosts: {{rebootFreed: true}}
-preconditions: {{allVolumes: true, waive: [host-power/server-3]}}
+preconditions: {{allVolumes: true, disruptionBudgets: {{secret: private}}, waive: [host-power/server-3]}}
 storage: [{{kind: longhorn, disks: wiped}}]
 volumes: [{{driver: nfs, data: external}}]
 parameters:
@@ -120,6 +120,7 @@ def test_rehearse_has_the_exported_parameters(real: Parameters) -> None:
 def test_snapshot_keeps_the_parameters_that_name_no_host_or_secret(real: Parameters, tmp_path: Path) -> None:
     path = tmp_path / "snapshot.yaml"
     write_snapshot(blueprint_of(config(EVERY_PARAMETER)), path)
+    assert "private" not in path.read_text()
     omitted = {"notify", "notifySecret", "waive", "volumes"}
     assert differences(real, prepared(read_snapshot(path)).parameters) == REHEARSAL | omitted
 
