@@ -191,3 +191,13 @@ def test_shortage_report_does_not_compare_every_pair_of_hosts(releasing_count: i
 
     assert set(outcomes) == {f"{status} host-power/{name}" for name in names}
     assert compare.call_count <= len(names)
+
+
+def test_extra_machine_of_another_pool_competes_for_the_freed_hosts_that_it_fits() -> None:
+    cp = (*OLD_CP, starting("cp-4", has_host=False))
+    assert unmet(cp=cp, cp_misfit="w-1 w-2", waiting=(wants("w-3", machine="cp-4"),)) == ["failed host-contention/w-3"]
+    assert unmet(cp=cp, cp_misfit="w-1 w-2 w-3", waiting=(wants("cp-1", machine="cp-4"),)) == []
+
+
+def test_extra_machine_does_not_compete_with_its_own_pool() -> None:
+    assert unmet(machines=(*OLD, NEWCOMER), waiting=(wants("w-1 w-2 w-3", machine="w-4"),)) == []
