@@ -27,7 +27,7 @@ COMMAND = re.compile(r"```sh\n(.*)\n```")
 MINUTE = 60
 OLD = "v1.35.0"
 AS_SIMULATED = {"homelab-control-plane": "cp", "homelab-workers": POOL, "replicas: 4": "replicas: 3", "v1.36.1": OLD}
-"""The edits that turn the example's manifests into those of the simulated cluster."""
+"""The edits that turn the example's config file into that of the simulated cluster."""
 
 
 def assert_shown(page: Path, outputs: list[str]) -> None:
@@ -39,29 +39,32 @@ def assert_shown(page: Path, outputs: list[str]) -> None:
 
 
 def diff_and_plan(repository: Path) -> list[str]:
-    """Commit a patch upgrade of the simulated cluster. Return its diff, and the beginning of its plan."""
+    """Commit a patch upgrade of the simulated cluster. Return its diff, the export's warning, and the plan's start."""
 
     def shell(script: str) -> str:
         environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(repository / "none")}
         environment["GIT_CONFIG_GLOBAL"] = os.devnull
         return subprocess.check_output(["sh", "-ec", script], cwd=repository, env=environment, text=True)
 
-    commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
-    management = shutil.copytree(ROOT / "overlay/management", repository / "management")
-
     def edit(old: str, new: str) -> None:
-        for path in management.glob("homelab/*.yaml"):
-            path.write_text(path.read_text().replace(old, new))
+        config.write_text(config.read_text().replace(old, new))
 
+    cli = f"{shlex.quote(sys.executable)} -P -m workflows"
+    commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
+    config = Path(shutil.copy(ROOT / "rollout.yaml", repository))
     for in_example, in_simulation in AS_SIMULATED.items():
         edit(in_example, in_simulation)
-    shell(f"git init -q; {commit}; git update-ref refs/remotes/origin/main HEAD")
+    shell(f"git init -q; {cli} export; {commit}; git update-ref refs/remotes/origin/main HEAD")
     edit(f"version: {OLD}", f"version: {NEW}")
-    shell(commit)
-    diff = shell("git diff -U2 origin/main | grep -vE '^(diff|index|@@) '")
+    diff = shell("git diff -U1 | grep -vE '^(diff|index|@@) '")
+    exported = shell(f"{cli} export 2>&1 | grep -E '^(update|warning: this export) '; {commit}")
     arguments = "plan --git origin/main.."
-    plan = shell(f"{shlex.quote(sys.executable)} -P -m workflows {arguments}")
-    return [diff.rstrip(), f"$ capi-rollout {arguments}\n" + "\n\n".join(plan.split("\n\n")[:3]).rstrip()]
+    plan = "\n\n".join(shell(f"{cli} {arguments}").split("\n\n")[:3])
+    return [
+        diff.rstrip(),
+        f"$ capi-rollout export\n{exported.rstrip()}",
+        f"$ capi-rollout {arguments}\n{plan.rstrip()}",
+    ]
 
 
 def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: Path) -> None:
@@ -80,7 +83,7 @@ def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: P
 def test_first_upgrade_updates_the_addons_with_the_version_that_it_has_rolled_out(tool: Callable[[str], str]) -> None:
     page = (ROOT / "docs/your-first-upgrade.md").read_text(encoding="utf-8")
     _, *arguments = shlex.split(COMMAND.findall(page)[-1])
-    assert f"+  version: v{arguments[arguments.index('--to') + 1]}\n" in page
+    assert f"+  version: v{arguments[arguments.index('--to') + 1]} " in page
     # With --help, talosctl still rejects an unknown flag, and contacts nothing.
     assert subprocess.run([tool("talosctl"), *arguments, "--help"], capture_output=True, check=False).returncode == 0
 

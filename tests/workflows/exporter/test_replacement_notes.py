@@ -1,0 +1,101 @@
+"""`export` and `install` warn, with the values and the pools, when their files would cost machines."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from workflows import export
+from workflows.exporter.changes import Change
+from workflows.exporter.overlay import CLUSTER_FILES, render_overlay
+from workflows.exporter.replacement_notes import replacement_warnings
+from workflows.site import Site, load
+
+EXAMPLE = (Path(__file__).parents[3] / "rollout.yaml").read_text()
+CP, WORKERS = "TalosControlPlane default/homelab-control-plane", "MachineDeployment default/homelab-workers"
+REPLACES, REMOVES = "warning: this export replaces every machine of", "warning: this export removes"
+INSTALLER = "ghcr.io/siderolabs/installer"
+
+pytestmark = pytest.mark.thorough
+
+
+def config(folder: Path, old: str = "", new: str = "") -> Site:
+    assert old in EXAMPLE
+    (folder / "rollout.yaml").write_text(EXAMPLE.replace(old, new))
+    return load(folder / "rollout.yaml")
+
+
+def pool_files(site: Site) -> dict:
+    return {path: text for path, text in render_overlay(site).items() if path.name in CLUSTER_FILES}
+
+
+def warnings(old: dict, new: dict) -> list[str]:
+    changes = [Change(path, text, new.get(path)) for path, text in old.items() if text != new.get(path)]
+    return [line for line in replacement_warnings(changes) if line.startswith("warning: ")]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("version: v1.36.1", "version: v1.36.2", [f"{REPLACES} {WORKERS}, {CP}: version v1.36.1 → v1.36.2"]),
+        ("talosVersion: v1.13", "talosVersion: v1.12", [f"{REPLACES} {WORKERS}, {CP}: talosVersion v1.13 → v1.12"]),
+        (
+            "installer:v1.13.9",
+            "installer:v1.13.10",
+            [f"{REPLACES} {WORKERS}, {CP}: the images in strategicPatches {INSTALLER}:v1.13.9 → {INSTALLER}:v1.13.10"],
+        ),
+        ('hugepages: "1024"', 'hugepages: "a-secret"', [f"{REPLACES} {WORKERS}: strategicPatches has changed"]),
+        (
+            "advertisedSubnets: [192.168.10",
+            "advertisedSubnets: [192.168.11",
+            [f"{REPLACES} {CP}: strategicPatches has changed"],
+        ),
+        (
+            "machineTemplate: homelab-control-plane",
+            "machineTemplate: new",
+            [f"{REPLACES} {CP}: machineTemplate MetalMachineTemplate/homelab-control-plane → MetalMachineTemplate/new"],
+        ),
+        ("replicas: 4", "replicas: 3", [f"{REMOVES} machines of {WORKERS}: replicas 4 → 3"]),
+        ("replicas: 4", "replicas: 5", []),
+        ("backstop: false", "backstop: continue", []),
+        ("    overlay: homelab", "    controlPlaneProvider: talos-community\n    overlay: homelab", []),
+    ],
+)
+def test_edit_of_the_config_file_is_reported_if_it_costs_machines(tmp_path, old, new, expected):
+    assert warnings(pool_files(config(tmp_path)), pool_files(config(tmp_path, old, new))) == expected
+
+
+def test_renamed_pool_is_reported_as_removed(tmp_path):
+    renamed = config(tmp_path, "- name: homelab-workers", "- name: general")
+    (warning,) = warnings(pool_files(config(tmp_path)), pool_files(renamed))
+    assert warning.startswith(f"{REMOVES} every machine of {WORKERS}: ")
+
+
+@pytest.mark.parametrize(
+    ("old", "edited", "expected"),
+    [
+        ("version: v1.36.1", "version: v1.36.2", [f"{REPLACES} {WORKERS}, {CP}: version v1.36.2 → v1.36.1"]),
+        (
+            "      version:",
+            "      failureDomain: a\n      version:",
+            [f"{REPLACES} {WORKERS}: failureDomain a → absent"],
+        ),
+        ("maxUnavailable: 1", "maxUnavailable: 2", []),
+    ],
+)
+def test_edit_of_a_generated_file_is_reported_before_it_is_undone(tmp_path, old, edited, expected):
+    site = config(tmp_path)
+    export(site, tmp_path)
+    for path in pool_files(site):
+        (tmp_path / path).write_text((tmp_path / path).read_text().replace(old, edited))
+    checked = export(site, tmp_path, check=True)
+    assert checked.changes
+    assert [note for note in checked.notes if "this export" in note] == expected
+
+
+@pytest.mark.parametrize("text", ["<<<<<<< HEAD\nkind: [", "- a list", yaml.safe_dump({"spec": {"replicas": "many"}})])
+def test_pool_that_cannot_be_read_may_lose_machines(tmp_path, text):
+    new = pool_files(config(tmp_path))
+    (warning,) = warnings(dict.fromkeys(new, text), new)
+    assert "may replace machines" in warning
+    assert "machine-deployment.yaml" in warning

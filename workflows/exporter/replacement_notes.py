@@ -1,0 +1,155 @@
+"""The warnings that `export` and `install` print if a change to the exported pools costs machines.
+
+The files on disk stand for what is applied, so they are compared with the new ones, whoever has edited them. Other
+files play no part: `capi-rollout plan --git` judges a whole commit.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+import yaml
+
+from guards.core.wording import join_truncated
+from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE
+from guards.kube.capi.control_planes.talos import TALOS
+from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from guards.kube.errors import Malformed
+from guards.kube.fields import get_dict, get_replicas, get_str, get_str_list
+from workflows.exporter.changes import Change
+from workflows.exporter.overlay import CLUSTER_FILES
+from workflows.manifests.metadata import Manifest
+
+_MACHINE_SPEC = ("spec", "template", "spec")
+_IMAGE_LINE = re.compile(r"^ *image: *(\S+)", re.MULTILINE)
+_ADVICE = (
+    "The pools' files come from the config file. If you did not intend that, or had edited a generated file, "
+    "correct the config file before you commit."
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _ExportedPool:
+    """What decides a pool's machines."""
+
+    replicas: int
+    machine_fields: dict[str, str]  # by the name that a warning prints
+    config_name: str  # of a worker pool's TalosConfigTemplate
+    config: Manifest  # the Talos configuration; empty if its file does not change
+
+
+def replacement_warnings(changes: Iterable[Change]) -> list[str]:
+    """Return a warning for each changed value that replaces or removes machines, with the pools that it concerns."""
+    pool_changes = [change for change in changes if change.path.name in CLUSTER_FILES and change.old is not None]
+    try:
+        old_pools = _parse_pools(change.old for change in pool_changes)
+        new_pools = _parse_pools(change.new for change in pool_changes)
+        pools_by_effect = _group_by_effect(old_pools, new_pools)
+    except (yaml.YAMLError, Malformed, AttributeError):  # the last one for a document that is no mapping
+        files = join_truncated(str(change.path) for change in pool_changes)
+        return [f"warning: this export may replace machines: the old pools in {files} cannot be read", _ADVICE]
+
+    warnings = []
+    for (effect, difference), pools in pools_by_effect.items():
+        warnings.append(f"warning: this export {effect} of {', '.join(pools)}: {difference}")
+    return [*warnings, _ADVICE] if warnings else []
+
+
+def _group_by_effect(
+    old_pools: dict[str, _ExportedPool], new_pools: dict[str, _ExportedPool]
+) -> dict[tuple[str, str], list[str]]:
+    pools_by_effect: dict[tuple[str, str], list[str]] = {}
+    for name, old in old_pools.items():
+        for effect in _find_effects(old, new_pools.get(name)):
+            pools_by_effect.setdefault(effect, []).append(name)
+    return pools_by_effect
+
+
+def _find_effects(old: _ExportedPool, new: _ExportedPool | None) -> Iterator[tuple[str, str]]:
+    """Yield what happens to the pool's machines, each time with the difference that causes it."""
+    if new is None:
+        yield "removes every machine", "the config file no longer exports it, and a tool that prunes deletes it"
+        return
+    if new.replicas < old.replicas:
+        yield "removes machines", f"replicas {old.replicas} → {new.replicas}"
+    for difference in _find_differences(old, new):
+        yield "replaces every machine", difference
+
+
+def _find_differences(old: _ExportedPool, new: _ExportedPool) -> Iterator[str]:
+    for field, old_value in old.machine_fields.items():
+        if old_value != new.machine_fields[field]:
+            yield _describe(field, old_value, new.machine_fields[field])
+
+    if not old.config_name:  # a control plane contains its Talos configuration
+        yield from _find_config_differences(old.config, new.config)
+    elif old.config_name != new.config_name:  # a MachineDeployment compares only the name
+        differences = list(_find_config_differences(old.config, new.config)) if old.config and new.config else []
+        yield from differences or [_describe(TALOS_CONFIG_TEMPLATE.name, old.config_name, new.config_name)]
+
+
+def _find_config_differences(old: Manifest, new: Manifest) -> Iterator[str]:
+    """Yield how two Talos configurations differ. Patches can hold secrets, so only their images are quoted."""
+    for key in sorted(map(str, old.keys() | new.keys())):
+        if (old.get(key) or None) == (new.get(key) or None):
+            continue
+        if key == "talosVersion":
+            yield _describe(key, get_str(old, key), get_str(new, key))
+        elif key == "strategicPatches" and _find_images(old) != _find_images(new):
+            yield _describe("the images in strategicPatches", _find_images(old), _find_images(new))
+        else:
+            yield f"{key} has changed"
+
+
+def _find_images(config: Manifest) -> str:
+    return ", ".join(_IMAGE_LINE.findall("\n".join(get_str_list(config, "strategicPatches"))))
+
+
+def _describe(field: str, old: str, new: str) -> str:
+    return f"{field} {old or 'absent'} → {new or 'absent'}"
+
+
+def _parse_pools(texts: Iterable[str | None]) -> dict[str, _ExportedPool]:
+    """Return the pools in the files' texts, by kind, namespace and name. Raises yaml.YAMLError or Malformed."""
+    configs = {}
+    manifests = []
+    for text in texts:
+        for document in filter(None, yaml.safe_load_all(text or "")):
+            if get_str(document, "kind") == TALOS_CONFIG_TEMPLATE.name:
+                key = (get_str(document, "metadata", "namespace"), get_str(document, "metadata", "name"))
+                configs[key] = get_dict(document, *_MACHINE_SPEC)
+            else:
+                manifests.append(document)
+
+    pools = {}
+    for manifest in manifests:
+        kind, namespace = get_str(manifest, "kind"), get_str(manifest, "metadata", "namespace")
+        if kind == MACHINE_DEPLOYMENT.name:
+            config_name = get_str(manifest, *_MACHINE_SPEC, "bootstrap", "configRef", "name")
+            pool = _parse_workers(manifest, config_name, configs.get((namespace, config_name), {}))
+        else:
+            pool = _parse_control_plane(manifest)
+        pools[f"{kind} {namespace}/{get_str(manifest, 'metadata', 'name')}"] = pool
+    return pools
+
+
+def _parse_workers(manifest: Manifest, config_name: str, config: Manifest) -> _ExportedPool:
+    machine_fields = {
+        "version": get_str(manifest, *_MACHINE_SPEC, "version"),
+        "machineTemplate": _format_reference(get_dict(manifest, *_MACHINE_SPEC, "infrastructureRef")),
+        "failureDomain": get_str(manifest, *_MACHINE_SPEC, "failureDomain"),
+    }
+    return _ExportedPool(get_replicas(manifest, "spec", "replicas"), machine_fields, config_name, config)
+
+
+def _parse_control_plane(manifest: Manifest) -> _ExportedPool:
+    # The two Talos providers keep the reference at different paths.
+    template = get_dict(manifest, *TALOS.infrastructure_path)
+    template = template or get_dict(manifest, *TALOS_COMMUNITY.infrastructure_path)
+    machine_fields = {"version": get_str(manifest, *TALOS.version_path), "machineTemplate": _format_reference(template)}
+    config = get_dict(manifest, *TALOS.config_path)
+    return _ExportedPool(get_replicas(manifest, "spec", "replicas"), machine_fields, config_name="", config=config)
+
+
+def _format_reference(reference: Manifest) -> str:
+    return f"{get_str(reference, 'kind')}/{get_str(reference, 'name')}"
