@@ -58,8 +58,13 @@ def test_max_concurrent_clusters_limit_counts_only_runs_that_are_actively_rollin
         holder = site.submit(first)
         site.until("the first departure", lambda: first.seen.departures)
 
+        # A run watches a cluster whose machines have only just become Ready, and takes a turn for that.
+        preflight = "preflight", "--cluster-name", CLUSTER, "--cluster-namespace", second.namespace, "--scope=workers"
+        site.until("a settled cluster", lambda: "converged: " in management.guards(*preflight).stdout)
         idle = site.submit(second)
-        assert (site.exit_of(idle), nodes(idle, "queue-workers")) == (0, [])
+        site.until("the end of the idle run", lambda: idle.phase in ENDED or is_queued(idle))
+        assert nodes(idle, "queue-workers") == [], nodes(idle, "preflight")
+        assert site.exit_of(idle) == 0
 
         second.commit(1, WEB)
         canary.commit(1, WEB)
