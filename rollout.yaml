@@ -23,7 +23,7 @@ preconditions:                 # verified before each permit: docs/checks.md#pre
   hosts: true                  # each freed host comes back; one without a BMC needs `rebootFreed`, below
   talosctl: {tag: v1.13.9}     # the Talos configuration is valid; `capi-rollout doctor` checks the tag
   images: true                 # the images of a new machine exist; the pods must reach its installer image
-bundle: true                   # export overlay/install, which `install` needs unless you pass --no-apply
+bundle: true                   # true: `install` applies the manifests; false: Argo CD or Flux does
 
 defaults:                      # for pools that do not set these keys
   version: v1.36.1             # Kubernetes

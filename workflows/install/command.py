@@ -73,7 +73,14 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     workload_context: WorkloadContextOption = None,
     server: ServerOption = None,
     connects: ConnectOption = True,
-    applies: Annotated[bool, typer.Option("--apply/--no-apply", help="Apply the manifests with kubectl.")] = True,
+    applies: Annotated[
+        bool | None,
+        typer.Option(
+            "--apply/--no-apply",
+            help="Apply the manifests with kubectl. [default: apply, unless the config file lacks `bundle: true`]",
+            show_default=False,
+        ),
+    ] = None,
     shortens_sync_period: Annotated[
         bool, typer.Option("--sync-period/--no-sync-period", help="Set Cluster API's sync period to 1m.")
     ] = True,
@@ -113,18 +120,18 @@ def install(  # noqa: PLR0913 - a parameter is a flag
             steps.confirm_and_run(plan.steps, plan.notes, yes=yes)
         else:
             print_message("\n".join([*merge_notes(plan.notes), "There is nothing to change."]))
-        if applies:
+        if plan.applies_manifests:
             _run_doctor(client, plan)
             print_message("Installed. Next:")
         else:
             print_message(f"{_describe_unapplied(client, plan)} Next:")
 
-    for number, step in enumerate(_next_steps(plan, site, applies=applies), 1):
+    for number, step in enumerate(_next_steps(plan, site), 1):
         print_message(f"  {number}. {step}")
 
 
 def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
-    """Return a sentence on what is gated after `install --no-apply`."""
+    """Return a sentence on what is gated after an `install` that has applied nothing."""
     from workflows.install.gates import find_gated_clusters
 
     if not plan.site.enforced:
@@ -139,17 +146,17 @@ def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
     return "The gate is installed already. Any change to the manifests takes effect once they are applied."
 
 
-def _next_steps(plan: "InstallPlan", path: Path, *, applies: bool) -> Iterator[str]:
-    """Yield what the operator should do after `install`. `applies` is false with --no-apply."""
+def _next_steps(plan: "InstallPlan", path: Path) -> Iterator[str]:
+    """Yield what the operator should do after `install`."""
     site_flag = "" if path == DEFAULT_SITE_FILE else f" --site {shlex.quote(str(path))}"
     for cluster in plan.unconnected_clusters:
         yield f"Connect the cluster: capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
-    if applies:
+    if plan.applies_manifests:
         first_cluster = plan.site.clusters[0]
         drill = f"capi-rollout drill{site_flag} --cluster {first_cluster.namespace}/{first_cluster.name}"
         yield f"Try it in real pods, which replaces nothing: {drill}"
     yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
-    if not applies:
+    if not plan.applies_manifests:
         yield f"After the sync, check the installation: capi-rollout doctor{site_flag}"
 
 

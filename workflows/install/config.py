@@ -22,7 +22,7 @@ from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
 from workflows.doctor.collect import collect_stored_objects
 from workflows.doctor.facts import DoctorFacts
-from workflows.init import argo, config_file, found, image, management, text
+from workflows.init import argo, config_file, found, image, text
 from workflows.init.config_file import WorkloadAccess
 from workflows.install.steps import InstallStep
 from workflows.safeguards import describe_disabled_safeguards
@@ -44,10 +44,14 @@ class InstallFlags:
     image: Image | None
     cluster_name: str | None
     namespace: str | None
-    applies_manifests: bool  # False with --no-apply
+    applies_manifests: bool | None  # None without --apply or --no-apply
     shortens_sync_period: bool
     workload_access: WorkloadAccess = (None, None)
     pull_secrets: tuple[str, ...] = ()
+
+    def applies(self, site: Site) -> bool:
+        """Return whether to apply the manifests. Without a flag, only a config file with a bundle asks for that."""
+        return site.bundle if self.applies_manifests is None else self.applies_manifests
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +78,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
         # The file states the period that the controllers will have after the installation.
         period = min(period, parse_duration(RECOMMENDED_PERIOD))
 
-    # The bundle needs the RolloutPermit CRD, which `install` creates if it applies the manifests.
-    bundle = flags.applies_manifests or management.is_crd_established(client)
+    bundle = flags.applies_manifests is not False  # so that a later `install` without the flag does as this one
     content = text.site(
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
@@ -103,6 +106,9 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
     facts = collect_stored_objects(client, site)
     notes: list[Note] = [f"{flags.config_path}: {line}" for line in _summarize_config(facts)]
     notes += describe_disabled_safeguards(site)
+    if flags.applies_manifests is None and not site.bundle:
+        cause = f"{flags.config_path} lacks `bundle: true`, so the manifests are left for Argo CD or Flux to apply"
+        notes.append(f"note: {cause}. To apply them with kubectl, set that key")
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.collect_notes([cluster])
@@ -123,9 +129,9 @@ def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:
     if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
 
-    if flags.applies_manifests and site.secrets:
+    if flags.applies(site) and site.secrets:
         yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
-    if flags.applies_manifests and not site.bundle:
+    if flags.applies(site) and not site.bundle:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
 
 

@@ -55,6 +55,7 @@ class InstallPlan:
     """What `install` is about to do, and the notes that the operator sees before agreeing."""
 
     site: Site
+    applies_manifests: bool
     steps: list[InstallStep]
     notes: list[Note]
     unconnected_clusters: list[Cluster]  # those that --no-connect leaves without the access that their runs need
@@ -79,7 +80,7 @@ def plan_install(
     site = prepared_config.site
     root = flags.config_path.parent
 
-    export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies_manifests)
+    export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies(site))
     template = build_template(site) if site.has_hooks else None
     facts = collect_stored_objects(client, site, template)
     warnings = _require_installable(client, facts, flags, connects=route is not None)
@@ -94,7 +95,7 @@ def plan_install(
             step, storage_notes = access.connect_step(client, site, root, cluster, route)
             steps.append(step)
             notes += storage_notes
-    if flags.applies_manifests:
+    if flags.applies(site):
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:
         steps += sync_period.plan_shorter_sync_periods(client, controllers, site)
@@ -104,7 +105,7 @@ def plan_install(
         unconnected_clusters = stored_access.find_unconnected_clusters(client, site)
     for name in access.qualified_names(unconnected_clusters):
         notes.append(ClusterNote(name, access.NO_ACCESS_NOTE))
-    return InstallPlan(site, steps, notes, unconnected_clusters)
+    return InstallPlan(site, flags.applies(site), steps, notes, unconnected_clusters)
 
 
 def _require_installable(
@@ -129,7 +130,7 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
 
     kubectl would otherwise apply the gate but fail on the WorkflowTemplate, so no run could grant a permit.
     """
-    if flags.applies_manifests and not manifests.may_create_a_namespace(flags.config_path.parent):
+    if flags.applies(site) and not manifests.may_create_a_namespace(flags.config_path.parent):
         required_namespaces = expected_namespaces(site)
     elif connects and site.enforced:
         required_namespaces = [site.argo.namespace]  # connecting stores the credentials there

@@ -118,7 +118,8 @@ class SiteKeys(ConfigSection):
     bundle: bool = False
     """Generate the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
 
-    In enforce mode, the RolloutPermit CRD must be installed first.
+    Without it, `install` writes the files and applies nothing. With plain kubectl in enforce mode, install the
+    RolloutPermit CRD first.
     """
     backstop: Backstop = False
     """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
