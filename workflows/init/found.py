@@ -34,6 +34,7 @@ from workflows.holding.evidence import GatedPool, GateEvidence, collect_annotati
 from workflows.holding.gaps import find_gap
 from workflows.init import management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
+from workflows.init.pending import describe_pending_rollout
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.installation import EventBus
@@ -133,9 +134,13 @@ class _ClusterReader:
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
         provider_deployments = find_provider_deployments(adapter, self._controllers, namespace)
         enforce, notes = _decide_enforce_mode(adapter, control_plane, machines, provider_deployments, self._can_gate)
+        pending = describe_pending_rollout(self._client, namespace, name, adapter.provider)
+        notes += pending
         if not exempt.control_plane:
-            notes += suggest_strategy_edits(live_cluster, control_plane, adapter, enforce=enforce)
-        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=enforce)
+            notes += suggest_strategy_edits(
+                live_cluster, control_plane, adapter, enforce=enforce, is_pending=bool(pending)
+            )
+        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=enforce, is_pending=bool(pending))
         if enforce and not self._reboots_hosts:
             notes += note_hosts_without_bmc(self._client, machines)
 
@@ -159,7 +164,11 @@ class _ClusterReader:
             f"workers only, in {mode} mode: {_why_unsupported(live_cluster)}",
             f"start its runs with: capi-rollout submit --cluster {namespace}/{name} --scope workers",
         ]
-        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=self._can_gate)
+        pending = describe_pending_rollout(self._client, namespace, name, registry.OTHER_PROVIDER)
+        notes += pending
+        notes += _worker_strategy_notes(
+            live_cluster, worker_pools, exempt, enforce=self._can_gate, is_pending=bool(pending)
+        )
         kinds = self._machine_kinds(templates)
         return Cluster(
             namespace, name, kinds, is_enforced=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
@@ -206,11 +215,11 @@ def _unsupported_cluster(namespace: str, name: str, reason: str) -> Cluster:
 
 
 def _worker_strategy_notes(
-    live_cluster: Object, worker_pools: list[Object], exempt: Exempt, *, enforce: bool
+    live_cluster: Object, worker_pools: list[Object], exempt: Exempt, *, enforce: bool, is_pending: bool
 ) -> Iterator[str]:
     for pool in worker_pools:
         if get_str(pool, "metadata", "name") not in exempt.machine_deployments:
-            yield from suggest_strategy_edits(live_cluster, pool, enforce=enforce)
+            yield from suggest_strategy_edits(live_cluster, pool, enforce=enforce, is_pending=is_pending)
 
 
 def _namespace_and_name(resource: Object) -> tuple[str, str]:
@@ -302,11 +311,12 @@ class _PoolProfile(NamedTuple):
 
 
 def suggest_strategy_edits(
-    cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False
+    cluster: Object, pool: Object, adapter: Adapter | None = None, *, enforce: bool = False, is_pending: bool = False
 ) -> Iterator[str]:
     """Yield instructions, with the YAML to apply, for fixing a pool whose rollout strategy a run would reject.
 
-    Pass `adapter` if the pool is a control plane. In enforce mode, runs skip an OnDelete worker pool.
+    Pass `adapter` if the pool is a control plane. In enforce mode, runs skip an OnDelete worker pool. `is_pending` is
+    whether the cluster may have a rollout that the edit would start.
     """
     version = get_str(pool, "apiVersion").rpartition("/")[2]
     if adapter:
@@ -337,7 +347,10 @@ def suggest_strategy_edits(
     snippet = indent(yamls.dump(edit), "  ").rstrip()
     is_skipped = enforce and profile.scope is Scope.WORKERS and strategy.type == "OnDelete"
     verb = "skip" if is_skipped else "refuse"
-    yield f"runs {verb} {describe_object(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
+    advice = f"runs {verb} {describe_object(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
+    if is_pending:
+        advice += "\n  The gate comes first: without it, this edit makes Cluster API wipe a machine at once."
+    yield advice
 
     setting = f"exempt: {{{profile.exemption}}}"
     yield f"or, to leave {describe_object(pool)} ungated, give the cluster in the config file: {setting}"

@@ -47,11 +47,12 @@ from workflows.site import load
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow it down
 
 VARIABLES, PIPX, FIND_PLATFORMS, _BUILD_IMAGE = commands("1. Build the CLI and the image")
-PLAN, INSTALL = commands("2. Install")
+(INSTALL,) = commands("2. Install")
 (REBOOT_FREED,) = blocks("install.md", "4. Reboot hosts without a BMC", "yaml")
 _ISSUE_CREDENTIAL, *STORE_CREDENTIAL = commands("4. Reboot hosts without a BMC")
 INSTALL_AGAIN, *COMMIT = commands("5. Apply and commit")
 (DRILL,) = commands("6. Run a drill")
+DOCTOR, *DELETE_EXTRA_MACHINE, SUBMIT_PENDING = filter(None, commands("A pending rollout"))
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 WORKERS = (WEB, "worker-2", "worker-3", "worker-4")
@@ -131,7 +132,10 @@ def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc
             stack.callback(lambda: print(*lab.evidence(), sep="\n"))
             before, hosts = inventory(management, namespace, workload), hosts_of_machines(lab)
 
-            assert "rebootFreed" in install(user, lab, "--yes")
+            wait_until_at_rest(user, lab)
+            notes = install(user, lab, "--yes")
+            assert "rebootFreed" in notes
+            assert "pending" not in notes
             go_unattended(user, lab, bus_namespace)
             connect_trigger(management, bus_namespace, nats)
             lab.finish(triggered_run(lab))
@@ -175,6 +179,7 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
         lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, "kubeadm")
         before = inventory(management, namespace, workload)
         route = f"--workload-kubeconfig {workload} --yes"
+        wait_until_at_rest(user, lab)
         install(user, lab, f"--server {server} {route}")
         user.shell(DRILL, gitops)
 
@@ -190,6 +195,67 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
         assert inventory(management, namespace, workload) == before
 
 
+@pytest.mark.deep
+def test_rollout_that_is_stalled_for_lack_of_a_spare_finishes_once_the_gate_comes_first(
+    management: Management, user: User, tmp_path: Path
+) -> None:
+    pools = {CP: 3, WEB: 2}
+    with (
+        another_installation(management),
+        homelab(management, pools, tmp_path / "workload") as (namespace, _),
+        judging(management.api, namespace, CLUSTER) as judge,
+        ExitStack() as stack,
+    ):
+        (gitops := tmp_path / "gitops").mkdir()
+        lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge)
+        stack.callback(lambda: print(*lab.evidence(), sep="\n"))
+        hosts = hosts_of_machines(lab)
+        set_strategies(lab, {"maxSurge": 1}, {"maxSurge": 1, "maxUnavailable": 0})
+        lab.commit(1, WEB)
+        wait_for("an extra worker", lambda: len(lab.machines(WEB)) == 3)
+        lab.commit(1, CP)
+        wait_for("an extra control-plane Machine", lambda: len(lab.machines(CP)) == 4)
+        (extra,) = set(lab.machines(CP)) - set(hosts)
+
+        notes = install(user, lab, "--yes")
+        print(notes)
+        assert (
+            f"a rollout is pending (TalosControlPlane {CP}: 3 outdated; MachineDeployment {WEB}: 2 outdated)" in notes
+        )
+        assert notes.count("maxSurge: 0") == notes.count("The gate comes first") == 2
+        go_unattended(user, lab)
+        user.shell(DRILL, gitops)
+
+        assert re.search(r"gate .*: live", user.shell(DOCTOR, gitops).stdout)
+        set_strategies(lab, {"maxSurge": 0}, {"maxSurge": 0, "maxUnavailable": 1})
+        lab.assert_held()
+        user.shell("\n".join(DELETE_EXTRA_MACHINE), gitops)
+        follow(user, lab, start_as_printed(user, lab))
+
+        assert [departure.machine for departure in lab.seen.departures[:1]] == [extra]
+        assert sorted(departure.machine for departure in lab.seen.departures[1:]) == sorted(hosts)
+        assert {pool: lab.available(pool, 1) for pool in pools} == pools
+        assert set(hosts_of_machines(lab).values()) == set(hosts.values())
+        print(lab.seen.violations(order=(CP, WEB)))
+
+
+def set_strategies(lab: Lab, control_plane: dict[str, int], workers: dict[str, int]) -> None:
+    lab.change(WEB, {"rollout": {"strategy": {"rollingUpdate": workers}}})
+    lab.change(CP, {"rolloutStrategy": {"rollingUpdate": control_plane}})
+
+
+def start_as_printed(user: User, lab: Lab) -> Run:
+    """Submit with the page's command, except that `follow` does the watching."""
+    name = user.shell(SUBMIT_PENDING.replace("--watch", "-o name"), lab.site.parent).stdout.strip().split("/")[-1]
+    return Run(lab.management, name, lab.namespace)
+
+
+def wait_until_at_rest(user: User, lab: Lab) -> None:
+    """The machines have only just become Ready."""
+    plan = f"capi-rollout plan --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} >&2 && echo passed || true"
+    wait_for("the plan to pass", lambda: user.shell(plan, lab.site.parent).stdout, 60, 5)
+
+
 def install(user: User, lab: Lab, flags: str) -> str:
     """Install for the first time, and return the messages."""
     values = {"NS": lab.namespace, "CLUSTER": CLUSTER, "IMAGE": user.image}
@@ -200,8 +266,6 @@ def install(user: User, lab: Lab, flags: str) -> str:
 
     folder = lab.site.parent
     user.shell("git init --quiet && git config user.name Test && git config user.email test@example.org", folder)
-    plan = f"{PLAN} -n {lab.namespace} >&2 && echo passed || true"  # the machines have only just become Ready
-    wait_for("the plan to pass", lambda: user.shell(plan, folder).stdout, 60, 5)
     done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", folder)
     assert yaml.safe_load(lab.site.read_text())["image"] == parse_image_reference(user.image).model_dump()
     provide_talosctl(lab.site)
@@ -215,12 +279,13 @@ def store_talos_credential(user: User, lab: Lab) -> None:
     user.shell("\n".join(STORE_CREDENTIAL).replace("-n argo ", f"-n {lab.namespace} "), lab.site.parent)
 
 
-def go_unattended(user: User, lab: Lab, bus_namespace: str) -> None:
+def go_unattended(user: User, lab: Lab, bus_namespace: str = "") -> None:
     """Add the two settings that `install` leaves to the user, repeat it, and commit."""
     config = yaml.safe_load(lab.site.read_text())
     del config["preconditions"]["images"]  # it would ask public registries, to which the cluster has no route
     config |= yaml.safe_load(REBOOT_FREED)
-    config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
+    if bus_namespace:
+        config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
     lab.site.write_text(yaml.safe_dump(config))
     store_talos_credential(user, lab)
     user.shell(f"{INSTALL_AGAIN} --yes", lab.site.parent)

@@ -56,7 +56,7 @@ def test_init_generates_config_from_live_cluster_using_only_reads(
     assert (machines.version, machines.machines) == ("v1alpha3", "MetalMachine")
     assert site.events.enabled is True
     assert site.events.event_bus.name == "rollouts"
-    assert all(request.startswith("GET ") for request in cluster.seen)
+    assert all(request.startswith("GET ") or "/selfsubjectaccessreviews" in request for request in cluster.seen)
     assert run("export").exit_code == 0
 
 
@@ -264,7 +264,7 @@ def test_install_crd_does_not_modify_established_crd(init: Run, cluster: Install
     cluster.the("CustomResourceDefinition", "rolloutpermits").update(ESTABLISHED)
     assert init("--install-crd").exit_code == 0
     assert load(folder / "rollout.yaml").bundle
-    assert all(request.startswith("GET ") for request in cluster.seen)
+    assert all(request.startswith("GET ") or "/selfsubjectaccessreviews" in request for request in cluster.seen)
 
 
 @pytest.mark.thorough

@@ -40,7 +40,7 @@ def test_install_lists_all_upgrades_in_order_and_changes_nothing(
     assert result.exit_code == Exit.REFUSED
     assert_in_order(result.stderr)
     assert [path.name for path in folder.iterdir()] == ["config"]
-    assert {request.split()[0] for request in cluster.seen} == {"GET"}
+    assert {request.split()[0] for request in cluster.seen if "/selfsubjectaccessreviews" not in request} == {"GET"}
 
 
 def test_init_lists_the_same_upgrades(run: Run, cluster: Installation) -> None:

@@ -8,10 +8,11 @@ from guards.core.gate.machines.accounting import gate_of, is_covered_by_override
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Ready
 from guards.core.poll import is_state_unknown
+from guards.core.rollout.rules.strategy import strategy_remedy
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
-from guards.shared.messages.remedies import new_run_remedy, safe_remedy, suggest_rerun
+from guards.shared.messages.remedies import new_run_remedy, suggest_rerun
 from guards.shared.naming import HOLD_ANNOTATION
 
 
@@ -28,7 +29,7 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         state = "exempt" if pool.is_exempt else "open"
         yield Finding("override", f"the pool is {state} and rolls without permits")
     if pool.unsupported_strategy_reason:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
-        fix_strategy = safe_remedy(f"correct the strategy of {pool} in git")
+        fix_strategy = strategy_remedy(f"correct the strategy of {pool}")
         yield Finding("strategy", pool.unsupported_strategy_reason, remedies=(fix_strategy,))
     if is_covered_by_override(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")

@@ -16,7 +16,14 @@ _MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
 _MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
 _PERCENTAGE = re.compile(r"\d{1,3}%")
 _QUOTED_NUMBER = re.compile(r"\d{1,5}")
-_NO_SURGE_REMEDY = safe_remedy("set maxSurge to 0 in git")
+
+
+def strategy_remedy(edit: str) -> Remedy:
+    """Return the advice to edit a strategy. A rollout that was waiting for a spare host starts with that edit."""
+    return safe_remedy(f"{edit} in git, but if a rollout is pending, install the gate first, or a machine goes at once")
+
+
+_WORKERS_REMEDY = strategy_remedy("set maxSurge to 0 and maxUnavailable to 1")
 
 
 def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
@@ -33,7 +40,7 @@ def check_pool_strategy(pool: Pool) -> Iterator[Finding]:
             f"({pool.strategy.type} replaces nothing by itself)",
             subject=pool.reference,
             field=("type",),
-            remedies=(safe_remedy("set the strategy to RollingUpdate in git"),),
+            remedies=(strategy_remedy("set the strategy to RollingUpdate"),),
         )
     elif pool.scope is Scope.CONTROL_PLANE:
         yield from _check_control_plane(pool)
@@ -50,7 +57,7 @@ def _check_control_plane(pool: Pool) -> Iterator[Finding]:
             f"maxSurge is {_describe_value(surge, default=1)}, must be 0 (there is no spare machine)",
             subject=pool.reference,
             field=_MAX_SURGE_PATH,
-            remedies=(_NO_SURGE_REMEDY,),
+            remedies=(strategy_remedy("set maxSurge to 0"),),
         )
 
 
@@ -68,7 +75,7 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             f"maxSurge is {setting}, must be 0 (there is no spare machine)",
             subject=pool.reference,
             field=_MAX_SURGE_PATH,
-            remedies=(_NO_SURGE_REMEDY,),
+            remedies=(_WORKERS_REMEDY,),
         )
 
     if unavailable != 1:
@@ -78,7 +85,7 @@ def _check_workers(pool: Pool) -> Iterator[Finding]:
             f"maxUnavailable is {setting}, must be 1",
             subject=pool.reference,
             field=_MAX_UNAVAILABLE_PATH,
-            remedies=(safe_remedy("set maxUnavailable to 1 in git"),),
+            remedies=(_WORKERS_REMEDY,),
         )
 
 

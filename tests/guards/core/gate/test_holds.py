@@ -74,7 +74,7 @@ ALWAYS = {
     "exempt": ({"w_pool": {"is_exempt": True}}, ("override", "is exempt and")),
     "strategy": (
         {"w_pool": {"unsupported_strategy_reason": "maxSurge is 1"}},
-        ("strategy", "maxSurge is 1; next: correct the strategy of MachineDeployment w in git"),
+        ("strategy", "maxSurge is 1; next: correct the strategy of MachineDeployment w in git, but if a rollout"),
     ),
     "overridden": (
         {"overrides": [override("MachineSet", "w-old", generation=1, min_replicas=2)]},
