@@ -138,6 +138,11 @@ def safe_remedy(text: str, command: str = "", *first: Step) -> Remedy:
     return Remedy(text, command, loss=Risk.NOTHING, first=first)
 
 
+def strategy_remedy(edit: str) -> Remedy:
+    """Return the advice to edit a strategy. A rollout that was waiting for a spare host starts with that edit."""
+    return safe_remedy(f"{edit} in git, but if a rollout is pending, install the gate first, or a machine goes at once")
+
+
 def inspection_remedy(text: str, command: str) -> Remedy:
     """Return a remedy whose command only reads, such as one that shows a log."""
     return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.INSPECT)

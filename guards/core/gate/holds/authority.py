@@ -8,11 +8,10 @@ from guards.core.gate.machines.accounting import gate_of, is_covered_by_override
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Ready
 from guards.core.poll import is_state_unknown
-from guards.core.rollout.rules.strategy import strategy_remedy
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
-from guards.shared.messages.remedies import new_run_remedy, suggest_rerun
+from guards.shared.messages.remedies import new_run_remedy, strategy_remedy, suggest_rerun
 from guards.shared.naming import HOLD_ANNOTATION
 
 

@@ -10,19 +10,12 @@ from collections.abc import Iterator
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.parameters import Scope
-from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, safe_remedy, strategy_remedy
 
 _MAX_SURGE_PATH = ("rollingUpdate", "maxSurge")
 _MAX_UNAVAILABLE_PATH = ("rollingUpdate", "maxUnavailable")
 _PERCENTAGE = re.compile(r"\d{1,3}%")
 _QUOTED_NUMBER = re.compile(r"\d{1,5}")
-
-
-def strategy_remedy(edit: str) -> Remedy:
-    """Return the advice to edit a strategy. A rollout that was waiting for a spare host starts with that edit."""
-    return safe_remedy(f"{edit} in git, but if a rollout is pending, install the gate first, or a machine goes at once")
-
-
 _WORKERS_REMEDY = strategy_remedy("set maxSurge to 0 and maxUnavailable to 1")
 
 
