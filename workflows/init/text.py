@@ -43,7 +43,7 @@ preconditions:               # verified before each permit: docs/checks.md#preco
 {hosts_line}\
 {talosctl_line}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image
-  # disruptionBudgets: {{secret: capi-rollout-kubeconfigs}}  # no budget makes a drain impossible
+  # disruptionBudgets: true  # no budget makes a drain impossible
 bundle: {bundle:<20} # true: `install` applies the manifests; false: Argo CD or Flux does
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too
