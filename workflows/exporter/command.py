@@ -97,10 +97,10 @@ def _print_notes(exported: "Exported", config: "Site") -> None:
 
     for todo in exported.todos:
         print_message(todo.text().rstrip())
-    for note in (*exported.notes, exported.validation, *exported.not_checked, exported.placeholder):
+    for note in (exported.validation, *exported.not_checked, exported.placeholder):
         if note:
             print_message(note)
-    for note in (*describe_safeguard_needs(config), *describe_disabled_safeguards(config)):
+    for note in (*describe_safeguard_needs(config), *describe_disabled_safeguards(config), *exported.notes):
         print_message(note)
 
 

@@ -5,6 +5,7 @@ files play no part: `capi-rollout plan --git` judges a whole commit.
 """
 
 import re
+import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
@@ -14,17 +15,20 @@ from guards.core.wording import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from guards.kube.capi.rows import deployment_strategy_path
 from guards.kube.errors import Malformed
-from guards.kube.fields import get_dict, get_replicas, get_str, get_str_list
+from guards.kube.fields import get_annotation, get_bool, get_dict, get_replicas, get_str, get_str_list
+from guards.shared.naming import PAUSED_ANNOTATION
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import CLUSTER_FILES
+from workflows.exporter.overlay import CLUSTER_FILES, CONTROL_PLANE_FILE
 from workflows.manifests.metadata import Manifest
 
 _MACHINE_SPEC = ("spec", "template", "spec")
 _IMAGE_LINE = re.compile(r"^ *image: *(\S+)", re.MULTILINE)
+_GATE_FIRST = "If a rollout is pending, install the gate first, or a machine goes at once"
 _ADVICE = (
-    "The pools' files come from the config file. If you did not intend that, or had edited a generated file, "
-    "correct the config file before you commit."
+    "These warnings compare the config file with the files on disk. If you did not intend the change, or had edited a "
+    "generated file, correct the config file and export again."
 )
 
 
@@ -33,9 +37,22 @@ class _ExportedPool:
     """What decides a pool's machines."""
 
     replicas: int
+    strategy: Manifest
+    is_paused: bool
     machine_fields: dict[str, str]  # by the name that a warning prints
     config_name: str  # of a worker pool's TalosConfigTemplate
     config: Manifest  # the Talos configuration; empty if its file does not change
+
+
+def new_pool_notes(changes: Iterable[Change]) -> Iterator[str]:
+    """Yield a note for each folder that gets its first pools, whose earlier manifests are unknown here."""
+    for change in changes:
+        if change.path.name == CONTROL_PLANE_FILE and change.old is None:
+            folder = shlex.quote(str(change.path.parent))
+            yield (
+                f"note: if the pools in {folder} exist already, any difference in their templates replaces their "
+                f"machines. They have maxSurge 0. {_GATE_FIRST}. Before you commit: kubectl diff -k {folder}"
+            )
 
 
 def replacement_warnings(changes: Iterable[Change]) -> list[str]:
@@ -70,6 +87,10 @@ def _find_effects(old: _ExportedPool, new: _ExportedPool | None) -> Iterator[tup
     if new is None:
         yield "removes every machine", "the config file no longer exports it, and a tool that prunes deletes it"
         return
+    if old.is_paused and not new.is_paused:
+        yield "ends the pause", _GATE_FIRST.lower()
+    if old.strategy != new.strategy:
+        yield "resets the strategy", _GATE_FIRST.lower()
     if new.replicas < old.replicas:
         yield "removes machines", f"replicas {old.replicas} → {new.replicas}"
     for difference in _find_differences(old, new):
@@ -139,7 +160,15 @@ def _parse_workers(manifest: Manifest, config_name: str, config: Manifest) -> _E
         "machineTemplate": _format_reference(get_dict(manifest, *_MACHINE_SPEC, "infrastructureRef")),
         "failureDomain": get_str(manifest, *_MACHINE_SPEC, "failureDomain"),
     }
-    return _ExportedPool(get_replicas(manifest, "spec", "replicas"), machine_fields, config_name, config)
+    version = get_str(manifest, "apiVersion").rpartition("/")[2]
+    return _ExportedPool(
+        replicas=get_replicas(manifest, "spec", "replicas"),
+        strategy=get_dict(manifest, *deployment_strategy_path(version)),
+        is_paused=_is_paused(manifest),
+        machine_fields=machine_fields,
+        config_name=config_name,
+        config=config,
+    )
 
 
 def _parse_control_plane(manifest: Manifest) -> _ExportedPool:
@@ -147,8 +176,18 @@ def _parse_control_plane(manifest: Manifest) -> _ExportedPool:
     template = get_dict(manifest, *TALOS.infrastructure_path)
     template = template or get_dict(manifest, *TALOS_COMMUNITY.infrastructure_path)
     machine_fields = {"version": get_str(manifest, *TALOS.version_path), "machineTemplate": _format_reference(template)}
-    config = get_dict(manifest, *TALOS.config_path)
-    return _ExportedPool(get_replicas(manifest, "spec", "replicas"), machine_fields, config_name="", config=config)
+    return _ExportedPool(
+        replicas=get_replicas(manifest, "spec", "replicas"),
+        strategy=get_dict(manifest, *TALOS.strategy_path),
+        is_paused=_is_paused(manifest),
+        machine_fields=machine_fields,
+        config_name="",
+        config=get_dict(manifest, *TALOS.config_path),
+    )
+
+
+def _is_paused(manifest: Manifest) -> bool:
+    return get_bool(manifest, "spec", "paused") or get_annotation(manifest, PAUSED_ANNOTATION) is not None
 
 
 def _format_reference(reference: Manifest) -> str:

@@ -58,6 +58,7 @@ class Cluster:
     machine_kinds: tuple[Kind, ...]  # of infrastructure, the control plane's first; empty for an unsupported Cluster
     is_enforced: bool = True
     notes: tuple[str, ...] = ()  # why it is unsupported or cannot be gated, and which edits its manifests need
+    may_have_pending_rollout: bool = False
     provider: str = registry.DEFAULT_PROVIDER
     service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
     talos_release: talosctl.Release = talosctl.TESTED_RELEASE  # its newest, which decides the tag of talosctl
@@ -149,6 +150,7 @@ class _ClusterReader:
             name,
             is_enforced=enforce,
             notes=tuple(notes),
+            may_have_pending_rollout=bool(pending),
             provider=adapter.provider,
             service_account=_custom_service_account(adapter, provider_deployments),
             talos_release=talosctl.find_newest_release(adapter, control_plane, machines),
@@ -171,7 +173,13 @@ class _ClusterReader:
         )
         kinds = self._machine_kinds(templates)
         return Cluster(
-            namespace, name, kinds, is_enforced=self._can_gate, notes=tuple(notes), provider=registry.OTHER_PROVIDER
+            namespace,
+            name,
+            kinds,
+            is_enforced=self._can_gate,
+            notes=tuple(notes),
+            may_have_pending_rollout=bool(pending),
+            provider=registry.OTHER_PROVIDER,
         )
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:

@@ -12,9 +12,10 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.parameters import Parameters
 
+GUIDE = "docs/install.md#a-pending-rollout"
 _ADVICE = (
-    "Change no pool until `capi-rollout doctor` reports that the gate is live. A run that starts by itself may then "
-    "replace those machines. See docs/install.md#a-pending-rollout"
+    "Change no pool until `capi-rollout doctor` reports admission-gate as live. Back up first: once the pools' "
+    f"strategies suit it, a run can start by itself, and replace the outdated machines. See {GUIDE}"
 )
 
 

@@ -148,6 +148,8 @@ def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
 
 def _next_steps(plan: "InstallPlan", path: Path) -> Iterator[str]:
     """Yield what the operator should do after `install`."""
+    from workflows.init.pending import GUIDE
+
     site_flag = "" if path == DEFAULT_SITE_FILE else f" --site {shlex.quote(str(path))}"
     for cluster in plan.unconnected_clusters:
         yield f"Connect the cluster: capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
@@ -158,6 +160,8 @@ def _next_steps(plan: "InstallPlan", path: Path) -> Iterator[str]:
     yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
     if not plan.applies_manifests:
         yield f"After the sync, check the installation: capi-rollout doctor{site_flag}"
+    if plan.may_have_pending_rollout:
+        yield f"Only then edit the pools of the pending rollout: {GUIDE}"
 
 
 def _run_doctor(client: "Client", plan: "InstallPlan") -> None:

@@ -61,6 +61,7 @@ class PreparedConfig:
     site: Site
     steps: tuple[InstallStep, ...]  # the step that writes the file, if it is new
     notes: tuple[Note, ...]
+    may_have_pending_rollout: bool
 
 
 def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
@@ -93,7 +94,8 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     facts = collect_stored_objects(client, site)
     details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
     step = InstallStep(f"Write {flags.config_path}", write, details)
-    return PreparedConfig(site, steps=(step,), notes=(*found.collect_notes(clusters), *argo_settings.notes))
+    notes = (*found.collect_notes(clusters), *argo_settings.notes)
+    return PreparedConfig(site, (step,), notes, any(cluster.may_have_pending_rollout for cluster in clusters))
 
 
 def load_existing(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
@@ -107,14 +109,16 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
     notes: list[Note] = [f"{flags.config_path}: {line}" for line in _summarize_config(facts)]
     notes += describe_disabled_safeguards(site)
     if flags.applies_manifests is None and not site.bundle:
-        cause = f"{flags.config_path} lacks `bundle: true`, so the manifests are left for Argo CD or Flux to apply"
-        notes.append(f"note: {cause}. To apply them with kubectl, set that key")
+        cause = f"`bundle` is off in {flags.config_path}, so the manifests are left for Argo CD or Flux to apply"
+        notes.append(f"note: {cause}. To apply them with kubectl, set `bundle: true`")
+    may_have_pending_rollout = False
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
             notes += found.collect_notes([cluster])
+            may_have_pending_rollout |= cluster.may_have_pending_rollout
         else:
             notes.append(ClusterNote(str(cluster), f"left out: {flags.config_path} does not list it"))
-    return PreparedConfig(site, steps=(), notes=tuple(notes))
+    return PreparedConfig(site, steps=(), notes=tuple(notes), may_have_pending_rollout=may_have_pending_rollout)
 
 
 def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:

@@ -59,6 +59,7 @@ class InstallPlan:
     steps: list[InstallStep]
     notes: list[Note]
     unconnected_clusters: list[Cluster]  # those that --no-connect leaves without the access that their runs need
+    may_have_pending_rollout: bool
 
 
 def plan_install(
@@ -105,7 +106,9 @@ def plan_install(
         unconnected_clusters = stored_access.find_unconnected_clusters(client, site)
     for name in access.qualified_names(unconnected_clusters):
         notes.append(ClusterNote(name, access.NO_ACCESS_NOTE))
-    return InstallPlan(site, flags.applies(site), steps, notes, unconnected_clusters)
+    return InstallPlan(
+        site, flags.applies(site), steps, notes, unconnected_clusters, prepared_config.may_have_pending_rollout
+    )
 
 
 def _require_installable(

@@ -226,7 +226,7 @@ def test_rollout_that_is_stalled_for_lack_of_a_spare_finishes_once_the_gate_come
         go_unattended(user, lab)
         user.shell(DRILL, gitops)
 
-        assert re.search(r"gate .*: live", user.shell(DOCTOR, gitops).stdout)
+        assert re.search(rf"✔ admission-gate +{namespace}/{CLUSTER}: live,", user.shell(DOCTOR, gitops).stdout)
         set_strategies(lab, {"maxSurge": 0}, {"maxSurge": 0, "maxUnavailable": 1})
         lab.assert_held()
         user.shell("\n".join(DELETE_EXTRA_MACHINE), gitops)
@@ -236,7 +236,7 @@ def test_rollout_that_is_stalled_for_lack_of_a_spare_finishes_once_the_gate_come
         assert sorted(departure.machine for departure in lab.seen.departures[1:]) == sorted(hosts)
         assert {pool: lab.available(pool, 1) for pool in pools} == pools
         assert set(hosts_of_machines(lab).values()) == set(hosts.values())
-        print(lab.seen.violations(order=(CP, WEB)))
+        assert lab.seen.violations(order=(CP, WEB), exempt=[extra]) == []
 
 
 def set_strategies(lab: Lab, control_plane: dict[str, int], workers: dict[str, int]) -> None:

@@ -14,6 +14,7 @@ from workflows.site import Site, load
 EXAMPLE = (Path(__file__).parents[3] / "rollout.yaml").read_text()
 CP, WORKERS = "TalosControlPlane default/homelab-control-plane", "MachineDeployment default/homelab-workers"
 REPLACES, REMOVES = "warning: this export replaces every machine of", "warning: this export removes"
+GATE_FIRST = "if a rollout is pending, install the gate first, or a machine goes at once"
 INSTALLER = "ghcr.io/siderolabs/installer"
 
 pytestmark = pytest.mark.thorough
@@ -65,6 +66,16 @@ def test_edit_of_the_config_file_is_reported_if_it_costs_machines(tmp_path, old,
     assert warnings(pool_files(config(tmp_path)), pool_files(config(tmp_path, old, new))) == expected
 
 
+def test_first_export_of_pools_into_a_folder_says_that_the_gate_comes_first(tmp_path):
+    def notes(site):
+        return [note for note in export(site, tmp_path).notes if "install the gate first" in note]
+
+    assert len(notes(config(tmp_path))) == 1
+    assert notes(config(tmp_path)) == []
+    (note,) = notes(config(tmp_path, "overlay: homelab", "overlay: moved"))
+    assert note.endswith("kubectl diff -k overlay/management/moved")
+
+
 def test_renamed_pool_is_reported_as_removed(tmp_path):
     renamed = config(tmp_path, "- name: homelab-workers", "- name: general")
     (warning,) = warnings(pool_files(config(tmp_path)), pool_files(renamed))
@@ -80,7 +91,13 @@ def test_renamed_pool_is_reported_as_removed(tmp_path):
             "      failureDomain: a\n      version:",
             [f"{REPLACES} {WORKERS}: failureDomain a → absent"],
         ),
-        ("maxUnavailable: 1", "maxUnavailable: 2", []),
+        ("maxSurge: 0", "maxSurge: 1", [f"warning: this export resets the strategy of {WORKERS}, {CP}: {GATE_FIRST}"]),
+        (
+            "  replicas: 4",
+            "  paused: true\n  replicas: 4",
+            [f"warning: this export ends the pause of {WORKERS}: {GATE_FIRST}"],
+        ),
+        ("  replicas: 4", "  replicas: 4  # a comment", []),
     ],
 )
 def test_edit_of_a_generated_file_is_reported_before_it_is_undone(tmp_path, old, edited, expected):

@@ -32,6 +32,12 @@ def test_stalled_rollout_is_named_and_each_edit_says_that_the_gate_comes_first(r
     assert output.count("maxSurge: 0") == output.count(GATE_FIRST) == 2
 
 
+def test_last_step_of_install_is_the_pending_rollout(install, cluster):
+    with_default_strategies(cluster, config="2")
+    for _new_or_existing_file in range(2):
+        assert "Only then edit the pools" in install("--no-apply", "--yes").stderr.splitlines()[-1]
+
+
 def test_cluster_at_rest_gets_the_edits_without_a_warning(install, cluster):
     with_default_strategies(cluster)
     output = install("--no-apply", "--yes").stderr
