@@ -165,7 +165,8 @@ downgrade:
     minor version. **If you waive `downgrade/POOL/etcd` by mistake, a member is wiped, and its successor cannot join.**
 host-contention:
   means: Another machine is waiting for a host, and could take the one that this removal frees.
-  do: Add a host, or scale down the pool of the waiting machine. **Before you scale down, give the waiting Machine the
+  do: Add a host. If the waiting machine's pool has more machines than replicas, you can instead revert that pool's change until the other
+    pools have finished, which also replaces any machine that has the change already. Otherwise, scale that pool down. **Before you scale down, give the waiting Machine the
     `cluster.x-k8s.io/delete-machine` annotation, or a machine with data may go instead.**
 host-match:
   means: The freed host does not fit the new template and no other host is free, or Sidero's `serverRef` would skip its wipe.
@@ -305,11 +306,11 @@ not-requested:
   do: See what is held with `capi-rollout plan`. If you want that rollout, start it with `capi-rollout submit`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
-  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **Unless the gate holds the pool, a rollout that was
-    waiting for a spare then starts at once.**
+  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **If a [rollout is pending](install.md#a-pending-rollout),
+    install the gate first**, or the edit wipes a machine at once.
 max-unavailable:
   means: A MachineDeployment's `maxUnavailable` does not come to exactly one machine.
-  do: Set `maxUnavailable` to `1` in git.
+  do: Set `maxUnavailable` to `1` in git. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.**
 parallel-deployments:
   means: In watch mode, more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
     removes or renames a pool.
@@ -332,7 +333,8 @@ shared-budget:
     together**.
 strategy:
   means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only workers in enforce mode may use `OnDelete`.
-  do: Use `RollingUpdate` without a surge. You can instead exempt the pool, **which then rolls out without any checks**.
+  do: Use `RollingUpdate` without a surge. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.** You can
+    instead exempt the pool, **which then rolls out without any checks**.
 stuck-after:
   means: The run would time out before it remediates, because `stuckAfter` is not shorter than its timeout.
   do: Lower `--stuck-after`, or raise `--control-plane-timeout` and `--workers-timeout`.

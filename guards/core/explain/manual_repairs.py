@@ -68,6 +68,9 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan) -> Iterator[Findi
         if _stops_the_provider(pool, machine):
             cause = "is down and etcd is not healthy" if machine.node_name else "has not joined"
             condition = f"if {machine.name} does not recover and its data exists elsewhere"
+            if len(machines) > pool.replicas and not (machine.node_name or machine.has_host):
+                cause = "is an extra Machine without a host"
+                condition = f"if no host is free for {machine.name} (docs/install.md#a-pending-rollout)"
             finding = _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
             if machine in passed_over_members(poll):  # the finding about its unused permit offers the delete
                 finding = replace(finding, remedies=())

@@ -41,6 +41,18 @@ def test_refused_run_says_that_the_gate_comes_first_and_the_next_one_finishes(pr
     assert cluster.converged
 
 
+def test_run_that_starts_before_the_extra_machine_is_deleted_names_it_and_then_finishes(provider):
+    cluster = stalled_then_gated(provider)
+    cluster.change_pool_spec("cp", max_surge=0)
+    cluster.change_pool_spec("w", max_surge=0, max_unavailable=1)
+    cluster.after(600, faults.delete, cluster, "cp-4")
+    run = cluster.run(controlPlaneProvider=provider, **TIMEOUTS)
+    run.succeeded()
+    advice = {"talos": "is an extra Machine without a host", "kubeadm": "is unavailable, but the controller may remove"}
+    assert f"Machine cp-4: {advice[provider]}" in run.log
+    assert cluster.removed == ["cp-4", *CP, *W]
+
+
 def test_revert_removes_the_extra_worker_and_no_other(provider):
     cluster = stalled_then_gated(provider)
     edit_strategies(cluster, config="w-1")

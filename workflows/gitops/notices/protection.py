@@ -225,7 +225,7 @@ def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduct
             level=Level.ERROR,
             rule=RULE,
             what=f"{cluster} has protect: strict, so deleting the Cluster will be rejected",
-            impact="The machines stay. To allow it:",
+            impact="The machines stay. To allow it, which wipes them all at once:",
             commands=(deletion.allow_deletion_command(namespace, cluster),),
         )
 
@@ -247,7 +247,8 @@ def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, sett
         return Insight(level=Level.ERROR, rule=RULE, what=text, impact=impact)
 
     command = protection.unprotect_pool_command(namespace, cluster, _pool_argument(namespace, cluster, reduction))
-    return Insight(level=Level.ERROR, rule=RULE, what=text, impact=f"{impact} To allow it:", commands=(command,))
+    impact += " To allow it, which wipes those machines at once:"
+    return Insight(level=Level.ERROR, rule=RULE, what=text, impact=impact, commands=(command,))
 
 
 def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> Insight:
