@@ -2,7 +2,7 @@
 # Build the programs of the test cluster from the Go module proxy, once per pin; results live outside the repository.
 #
 #   ci/cluster/build.sh GROUP...      api: etcd k8s · argo · capi talos lab · events nats · argocd · flux · tools (kustomize, sops, age) · helm
-#                                     kind · previous database rook (for real nodes)
+#                                     kind · previous database rook (for real nodes) · next (for the table of removed flags)
 #   PRINT_BIN=1 ci/cluster/build.sh   only print the folder of the binaries
 #
 # Cold on two cores: etcd+k8s 4.5, argo 3.5, capi 2, talos 2.3, lab 1, events 2.4, tools 1.1, helm 1.5 minutes.
@@ -150,6 +150,12 @@ build_previous() { # for scripts/test --nodes: the programs of a node of the pre
   gobuild -ldflags "$(k8s_ldflags "$K8S_PREVIOUS_VERSION")" -o "$bin/previous/" tool
   keep k8s-previous; built previous "$K8S_PREVIOUS_VERSION"
 }
+build_next() { # for tests/guards/judge/test_flag_table.py
+  needs_build next "$K8S_NEXT_VERSION" || return 0
+  enter k8s-next; pin_k8s "$K8S_NEXT_VERSION"
+  gobuild -ldflags "$(k8s_ldflags "$K8S_NEXT_VERSION")" -o "$bin/next/" tool
+  keep k8s-next; built next "$K8S_NEXT_VERSION"
+}
 build_database() { # for scripts/test --nodes: CloudNativePG and CoreDNS
   needs_build database "$CNPG_VERSION $COREDNS_VERSION" || return 0
   local module=github.com/cloudnative-pg/cloudnative-pg
@@ -171,9 +177,9 @@ build_rook() { # for scripts/test --nodes; built like Flux
   built rook "$ROOK_VERSION $ROOK_APIS_VERSION"
 }
 
-[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database rook"
+[ $# -gt 0 ] || fail "name one or more groups: etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous next database rook"
 for group in "$@"; do
-  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous database rook)"
+  declare -F "build_$group" > /dev/null || fail "unknown group $group (etcd k8s argo capi talos lab events nats argocd flux tools helm kind previous next database rook)"
   exec 9> "$bin/.lock-$group"; flock 9                      # two builds of the same thing would trample each other
   ("build_$group")
 done

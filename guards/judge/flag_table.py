@@ -2,13 +2,12 @@
 
 Each key is the first minor version of Kubernetes 1 whose programs were seen to refuse the names. A flag that is only
 deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried, so what they removed or locked is under
-29, and 24 also stands for 1.23. The names under 37 come from Kubernetes' source and release notes instead, and may be
-incomplete. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
+29, and 24 also stands for 1.23. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
 """
 
 from guards.talos.versions import MinorVersion
 
-NEWEST: MinorVersion = (1, 36)
+NEWEST: MinorVersion = (1, 37)
 """The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
 API_SERVER = "kube-apiserver"
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -224,7 +223,9 @@ _LOCKED_ON = {
         "UserNamespacesSupport VolumeAttributesClass"
     ),
     37: (
-        "DRAExtendedResource DRAPrioritizedList DRAResourceClaimDeviceStatus HostnameOverride NodeDeclaredFeatures "
+        "DRAExtendedResource DRAPrioritizedList DRAResourceClaimDeviceStatus DisableCPUQuotaWithExclusiveCPUs "
+        "HPAConfigurableTolerance HostnameOverride InPlacePodVerticalScalingInitContainers NodeDeclaredFeatures "
+        "PLEGOnDemandRelist PodReadyToStartContainersCondition RelaxedServiceNameValidation "
         "WatchCacheInitializationPostStartHook"
     ),
 }
@@ -240,7 +241,7 @@ _REMOVED_PLUGINS_BY_MINOR = {
     25: "PodSecurityPolicy",
     30: "SecurityContextDeny",
     31: "PersistentVolumeLabel",
-    37: "PodGroupWorkloadExists",
+    37: "JobValidation PodGroupWorkloadExists",
 }
 
 REMOVED_FLAGS = {component: _index_by_name(names) for component, names in _REMOVED_FLAGS_BY_MINOR.items()}

@@ -13,7 +13,7 @@ DIRECTIVES = {"module", "go", "tool", "require", "replace", "exclude", "retract"
 
 
 def test_each_go_build_directory_of_the_test_cluster_has_a_go_mod_file() -> None:
-    expected = ["talos-lab", "capi", "database", "etcd", "events", "k8s", "k8s-previous", "talos"]
+    expected = ["talos-lab", "capi", "database", "etcd", "events", "k8s", "k8s-next", "k8s-previous", "talos"]
     assert [path.parent.name for path in RECIPES] == expected
 
 

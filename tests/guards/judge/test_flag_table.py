@@ -1,4 +1,4 @@
-"""The table of removed flags and feature gates, compared with the real programs of both versions that the lab builds.
+"""The table of removed flags and feature gates, compared with the real programs of the three pinned versions.
 
 Every command line ends with an argument on which the program exits before it listens or connects.
 """
@@ -20,7 +20,7 @@ from tests.support.export.fixtures import TOOLS
 
 pytestmark = pytest.mark.thorough
 COMPONENTS = tuple(flag_table.REMOVED_FLAGS)
-ADDED = {"WorkloadAwarePreemption": (1, 36), "PodGroupWorkloadExists": (1, 36)}
+ADDED = {"WorkloadAwarePreemption": (1, 36), "PodGroupWorkloadExists": (1, 36), "JobValidation": (1, 36)}
 """The removed names that are younger than the previous version of the lab."""
 HIDDEN = re.compile(r'Mark(?:Deprecated|Hidden)\("([-\w]+)"')
 GoModule = Callable[[str], Path]
@@ -115,14 +115,27 @@ def previous() -> Release:
     return Release(TOOLS / "previous", pins()["K8S_PREVIOUS_VERSION"])
 
 
-@pytest.fixture(params=["current", "previous"])
+@pytest.fixture
+def upcoming() -> Release:
+    if not all((TOOLS / "next" / each).exists() for each in COMPONENTS):
+        pytest.skip("the next Kubernetes version is not built; ci/cluster/build.sh next builds it")
+    return Release(TOOLS / "next", pins()["K8S_NEXT_VERSION"])
+
+
+@pytest.fixture(params=[("previous", "current"), ("current", "upcoming")], ids="-".join)
+def upgrade(request: pytest.FixtureRequest) -> tuple[Release, Release]:
+    old, new = map(request.getfixturevalue, request.param)
+    return old, new
+
+
+@pytest.fixture(params=["previous", "current", "upcoming"])
 def release(request: pytest.FixtureRequest) -> Release:
     found: Release = request.getfixturevalue(request.param)
     return found
 
 
-def test_the_table_ends_with_the_version_that_the_lab_builds() -> None:
-    assert parse_minor_version(pins()["K8S_VERSION"]) == flag_table.NEWEST
+def test_the_table_ends_with_the_newest_pinned_version() -> None:
+    assert parse_minor_version(pins()["K8S_NEXT_VERSION"]) == flag_table.NEWEST
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
@@ -178,35 +191,35 @@ def test_the_removed_admission_plugins_are_not_offered(release: Release) -> None
     assert words & flag_table.REMOVED_PLUGINS.keys() == release.offers(flag_table.REMOVED_PLUGINS)
 
 
-def test_no_gate_or_plugin_that_the_newest_version_lost_is_missing(
-    previous: Release, current: Release, go_module: GoModule
+def test_no_gate_or_plugin_that_a_version_lost_is_missing(
+    upgrade: tuple[Release, Release], go_module: GoModule
 ) -> None:
-    candidates = previous.gates(go_module) - current.gates(go_module)
-    lost = {each for each in candidates if previous.knows_gate(flag_table.API_SERVER, each)}
-    lost -= {each for each in lost if current.knows_gate(flag_table.API_SERVER, each)}
-    assert lost == current.reached(flag_table.REMOVED_GATES) - previous.reached(flag_table.REMOVED_GATES)
+    old, new = upgrade
+    candidates = old.gates(go_module) - new.gates(go_module)
+    lost = {each for each in candidates if old.knows_gate(flag_table.API_SERVER, each)}
+    lost -= {each for each in lost if new.knows_gate(flag_table.API_SERVER, each)}
+    assert lost == new.reached(flag_table.REMOVED_GATES) - old.reached(flag_table.REMOVED_GATES)
     was, now = (
         {
             name
             for line in each.in_help(flag_table.API_SERVER, r"admission plugins: (.*?)\.")
             for name in line.split(", ")
         }
-        for each in (previous, current)
+        for each in upgrade
     )
     assert "NodeRestriction" in was
     assert was - now <= flag_table.REMOVED_PLUGINS.keys()
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
-def test_no_flag_that_the_newest_version_lost_is_missing(
-    previous: Release, current: Release, component: str, go_module: GoModule
+def test_no_flag_that_a_version_lost_is_missing(
+    upgrade: tuple[Release, Release], component: str, go_module: GoModule
 ) -> None:
-    hidden = previous.hidden_flags(go_module)
+    old, new = upgrade
+    hidden = old.hidden_flags(go_module)
     assert hidden
-    candidates = previous.listed_flags(component) | previous.mentioned(component, hidden)
-    unlisted = candidates - current.listed_flags(component)
-    lost = {
-        each for each in unlisted if not current.knows_flag(component, each) and previous.knows_flag(component, each)
-    }
+    candidates = old.listed_flags(component) | old.mentioned(component, hidden)
+    unlisted = candidates - new.listed_flags(component)
+    lost = {each for each in unlisted if not new.knows_flag(component, each) and old.knows_flag(component, each)}
     flags = flag_table.REMOVED_FLAGS[component]
-    assert lost == current.reached(flags) - previous.reached(flags)
+    assert lost == new.reached(flags) - old.reached(flags)

@@ -9,11 +9,12 @@ from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import pins
 from guards.judge import flag_table
+from guards.talos.versions import parse_minor_version
 from tests.system.nodes.lab import Kubectl, Lab, holds, wait_for
 
 pytestmark = pytest.mark.nodes
 OLD, NEW = pins()["K8S_PREVIOUS_VERSION"], pins()["K8S_VERSION"]
-GATE = min(name for name, since in flag_table.REMOVED_GATES.items() if since == flag_table.NEWEST)
+GATE = min(name for name, since in flag_table.REMOVED_GATES.items() if since == parse_minor_version(NEW))
 HELD = 20
 """Seconds for which the machines are watched after the refusal. The controller retries its removal meanwhile."""
 
