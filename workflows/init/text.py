@@ -64,7 +64,7 @@ backstop: continue           # start missed runs, and continue interrupted ones:
 """
 BACKSTOP_NOTE = (
     "backstop: continue. Every ten minutes, a CronWorkflow starts a run for a control-plane change of the last seven "
-    "days that has had none, and continues a rollout after a lost pod, a full Workflow or a lifted hold. It undoes no "
+    "days that has had none, and continues a rollout that was interrupted. It undoes no "
     "stop, and starts no run for a worker-only commit."
 )
 NO_NOTIFY_WARNING = (

@@ -94,7 +94,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     facts = collect_stored_objects(client, site)
     details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
     step = InstallStep(f"Write {flags.config_path}", write, details)
-    notes = (*found.collect_notes(clusters), *argo_settings.notes)
+    notes: tuple[Note, ...] = (*found.collect_notes(clusters), *argo_settings.notes)
     return PreparedConfig(site, (step,), notes, any(cluster.may_have_pending_rollout for cluster in clusters))
 
 
