@@ -22,11 +22,19 @@ be earlier, and are used to correct the timeline.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import NamedTuple
 
-from guards.core.history import Event, EventsDropped, MachineChanged, MachineState, MachineWaiting, StepStarted
+from guards.core.history import (
+    Event,
+    EventsDropped,
+    MachineChanged,
+    MachineState,
+    MachineWaiting,
+    ReplacementChanged,
+    StepStarted,
+)
 from guards.core.model import Machine, Ready
 from workflows.report.record import Slot, Span
 
@@ -41,7 +49,7 @@ def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[M
     that exist now.
     """
     replicas = _Replicas()
-    for event in _restore_ready_events(events, ended_at, present):
+    for event in _defer_extra_machines(_restore_ready_events(events, ended_at, present)):
         replicas.apply(event)
     replicas.mark_unseen()
 
@@ -218,6 +226,36 @@ def _filling_order(replica: _Replica) -> tuple[bool, bool, datetime]:
     is_unknown = replica.overflowed_at is not None
     has_machine = replica.state is not MachineState.ABSENT
     return is_unknown, has_machine, replica.changes[-1].at
+
+
+def _defer_extra_machines(events: list[Event]) -> list[Event]:
+    """Let a successor that was waiting before its predecessor's removal start only once that machine is gone.
+
+    Such an extra Machine is left by a rollout that began with a surge. It has no replica of its own.
+    """
+    pairs = [(event.name, event.successor) for event in events if isinstance(event, ReplacementChanged)]
+    for predecessor, successor in dict.fromkeys(pairs):
+        start = _index_of(events, successor, MachineState.STARTING)
+        deletion = _index_of(events, predecessor, MachineState.DELETING)
+        absence = _index_of(events, predecessor, MachineState.ABSENT)
+        if not start < min(deletion, absence) <= absence < _index_of(events, successor, MachineState.READY):
+            continue
+        earlier = [event for event in events[: absence + 1] if not _is_change_of(event, successor)]
+        deferred_start = replace(events[start], at=events[absence].at)
+        events = [*earlier, deferred_start, *events[absence + 1 :]]
+    return events
+
+
+def _is_change_of(event: Event, machine: str) -> bool:
+    return isinstance(event, MachineChanged) and event.machine == machine
+
+
+def _index_of(events: list[Event], machine: str, state: MachineState) -> int:
+    """Return the position of the machine's first change to this state, or the length of the list."""
+    for index, event in enumerate(events):
+        if isinstance(event, MachineChanged) and (event.machine, event.state) == (machine, state):
+            return index
+    return len(events)
 
 
 def _restore_ready_events(

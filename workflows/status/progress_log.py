@@ -17,7 +17,7 @@ from guards.shared.messages.remedies import Risk
 from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.notices.runs import RUN_ENDING_KEY
-from workflows.live.output.document import Status
+from workflows.live.output.document import PoolStatus, Status
 from workflows.live.progress import STEADY_PHASES, Delay, Phase
 
 _NOTICE_GRACE = timedelta(seconds=30)
@@ -95,7 +95,7 @@ class ProgressLog:
         unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
         if unfinished and not self._has_counted:
             self._has_counted = True
-            outdated_counts = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
+            outdated_counts = [f"{_count_outdated(status, pool)} in {pool.name}" for pool in unfinished]
             yield LogEntry(f"{run.name}  outdated machines: {', '.join(outdated_counts)}")
         elif is_new_run:
             yield LogEntry(f"{run.name}  submitted")
@@ -218,3 +218,9 @@ def _notice_entry(status: Status, notice: Insight) -> LogEntry:
         if remedy.loss is Risk.NOTHING and remedy.commands:
             return LogEntry(text, remedy.commands)
     return LogEntry(text, commands=(status.explain,))
+
+
+def _count_outdated(status: Status, pool: PoolStatus) -> int:
+    """An extra Machine that waits for a host counts as updated, although it has replaced nothing yet."""
+    waiting_count = sum(machine.pool == pool.name and machine.phase is Phase.OUTDATED for machine in status.machines)
+    return max(pool.replicas - pool.updated, waiting_count)

@@ -216,3 +216,16 @@ def test_report_does_not_pair_a_deleted_machine_with_a_new_one_across_a_gap_in_t
         change(9, "a-19", MachineState.STARTING),
     )
     assert found == [("a-1", "a-1", MachineState.UNSEEN), ("a-9", "a-19", MachineState.STARTING)]
+
+
+@pytest.mark.thorough
+def test_extra_machine_of_a_stalled_rollout_succeeds_the_first_removed_one(tmp_path):
+    simulation = Person(seed=3, cluster="homelab", workers={WORKERS: 3}, enforce=True)
+    simulation.admission.has_binding = False
+    simulation.change_pool_spec(WORKERS, config="2", max_surge=1, max_unavailable=0)
+    simulation.advance(3600)
+    simulation.admission.has_binding = True
+    simulation.change_pool_spec(WORKERS, max_surge=0, max_unavailable=1)
+    found = later(stored(finish(simulation, tmp_path, enforce="true")))
+    assert pairs(found) == PAIRS
+    assert [slot.is_ready for slot in found.slots] == [True] * 3

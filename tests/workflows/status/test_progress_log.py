@@ -71,6 +71,11 @@ def test_outdated_machines_are_counted_once_cluster_api_has_marked_them() -> Non
     texts = [entry.text for status in (unmarked, unmarked, marked, marked) for entry in log.new_entries(status)]
     assert texts == ["run-1  submitted", "run-1  outdated machines: 3 in workers"]
 
+    with_extra_machine = marked.model_copy(
+        update={"pools": [pool.model_copy(update={"updated": pool.updated + 1}) for pool in marked.pools]}
+    )
+    assert [entry.text for entry in ProgressLog().new_entries(with_extra_machine)] == texts[1:]
+
 
 def long_wait(text: str) -> tuple[str, str]:
     """Return the only wait and its command, apart from the controller's back-off that follows any long hold."""
