@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.invariants.check import find_permit_violations, find_renewal_violations
-from guards.core.outcomes import ProbeResults, Status
+from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.check_specs import encode_checks
@@ -860,3 +860,76 @@ def test_data_is_checked_again_at_a_renewal_with_the_latest_results(held, genera
     poll = with_objection(make_poll(w=OLD, w_pool=sets(3, 0, generation), preconditions="localVolumes"), held)
     later = replace(poll.snapshot, taken_at=after(60))
     assert [each.invariant for each in find_renewal_violations(later, poll.parameters, WORKER)] == expected
+
+
+def objecting(name: str, rule="local-volume", status=Status.FAILED, **description):
+    """Return a poll with both probes for data enabled, in which only `rule` objects to this machine or pool."""
+    probe = next(probe for probe, rules in PER_MACHINE_PROBES.items() if rule in rules)
+    poll = with_objection(make_poll(preconditions="localVolumes,storage", **description), name, probe, status)
+    outcomes = poll.snapshot.probe_results.outcomes_by_probe
+    renamed = {probe: tuple(replace(each, rule=rule) for each in outcomes[probe])}
+    return with_snapshot(poll, probe_results=ProbeResults(poll.now, outcomes | renamed))
+
+
+def violated_at_renewal(poll, renewed: Permit) -> set[str]:
+    later = replace(poll.snapshot, taken_at=after(60), gate=replace(poll.snapshot.gate, permits=(renewed,)))
+    return {each.invariant for each in find_renewal_violations(later, poll.parameters, renewed)}
+
+
+@pytest.mark.parametrize("violated_by", [violated_invariants, violated_at_renewal], ids=["grant", "renewal"])
+@pytest.mark.parametrize(
+    ("objection", "waiver", "expected"),
+    **cases({
+        "an unguarded volume of the pool": (("w", "unguarded-volume"), "", {"data"}),
+        "a storage setting": (("w-1", "storage-setup"), "", {"data"}),
+        "a waived storage setting": (("w-1", "storage-setup"), "storage-setup/db/data", set()),
+        "a waiver of the probe's other rule": (("w-1", "storage-setup"), "last-copy", {"data"}),
+        "a waiver that names the machine": (("w-1", "last-copy"), "last-copy/w-1", {"data"}),
+        "a failed read for the pool": (("w", "last-copy", Status.UNKNOWN), "", {"data"}),
+        "a waived failed read": (("w", "last-copy", Status.UNKNOWN), "last-copy", set()),
+        "another MachineDeployment": (("x", "last-copy"), "", set()),
+    }),
+)  # fmt: skip
+def test_data_is_protected_by_each_unwaived_objection_to_the_machine_or_its_pool(
+    objection, waiver, expected, violated_by
+) -> None:
+    assert violated_by(objecting(*objection, w=OLD, x=OLD, waive=waiver), WORKER) == expected
+
+
+@pytest.mark.parametrize(("pool", "new"), [("cp", CP_1), ("w", WORKER)], ids=["cp", "w"])
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [("just-ready", {"data"}), ("updated", {"data"}), ("unavailable", {"data"}), ("unmet", set())],
+)
+def test_data_is_protected_exactly_while_its_machine_is_up(state, expected, pool, new) -> None:
+    poll = objecting(f"{pool}-1", **{pool: f"old+marked+{state} old old"})
+    assert violated_invariants(poll, new) == expected
+    assert violated_at_renewal(poll, new) == expected
+
+
+@pytest.mark.parametrize(
+    "description",
+    **cases({
+        "a surplus machine": {"cp": f"{OLD} new"},
+        "a retry": {"cp": OLD, "records": [record("cp", "cp-1")], "repairMachines": "cp-1"},
+    }),
+)  # fmt: skip
+def test_data_of_a_control_plane_machine_is_protected_in_every_removal(description) -> None:
+    assert protected(CP_1, **description) == ["cp-1", "cp"]
+
+
+def test_data_does_not_depend_on_the_other_preconditions() -> None:
+    poll = make_poll(w=OLD, preconditions="localVolumes,hosts,images")
+    powerless = PreconditionOutcome("host-power", Status.FAILED, "MachineDeployment w", "host", "it has no BMC", "w-1")
+    results = ProbeResults(poll.now, {Probe.LOCAL_VOLUMES: (), Probe.HOSTS: (powerless,)})
+    assert violated_invariants(with_snapshot(poll, probe_results=results), WORKER) == set()
+
+
+def test_data_is_the_only_invariant_of_a_renewal() -> None:
+    poll = objecting("cp-1", cp="old old+broken old")
+    assert violated_invariants(poll, CP_1) == {"quorum", "budget", "data"}
+    assert violated_at_renewal(poll, CP_1) == {"data"}
+
+
+def test_data_raises_no_alarm_at_the_renewal_of_a_permit_whose_machine_is_already_deleting() -> None:
+    assert violated_at_renewal(objecting("cp-1", cp="old+deleting old old"), CP_1) == set()

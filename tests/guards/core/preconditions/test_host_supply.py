@@ -6,12 +6,16 @@ from unittest.mock import patch
 import pytest
 
 from guards.core.model import Machine, MachineSet, Pool
-from guards.core.outcomes import PreconditionOutcome
+from guards.core.outcomes import PreconditionOutcome, ProbeResults
+from guards.core.poll import Poll
 from guards.core.preconditions.host_supply import host_outcomes
 from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.parameters import Scope
 from guards.shared.messages.sentences import format_with_remedies
+from guards.shared.preconditions import Probe
 from tests.support.core.builders import deleting, machine, old, pool, snapshot, starting
+from tests.support.gate.polls import cases, make_poll, with_snapshot
+from tests.support.gate.preconditions import permitted
 
 CP, WORKERS = pool(Scope.CONTROL_PLANE), pool(Scope.WORKERS)
 OLD_CP, OLD = (old("cp-1"), old("cp-2"), old("cp-3")), (old("w-1"), old("w-2"), old("w-3"))
@@ -201,3 +205,63 @@ def test_extra_machine_of_another_pool_competes_for_the_freed_hosts_that_it_fits
 
 def test_extra_machine_does_not_compete_with_its_own_pool() -> None:
     assert unmet(machines=(*OLD, NEWCOMER), waiting=(wants("w-1 w-2 w-3", machine="w-4"),)) == []
+
+
+SURGED = "old old old new+hostless"
+"""A pool whose rollout began with a surge."""
+CP_HOSTS, W_HOSTS, X_HOSTS = (
+    [f"failed host-contention/{name}-{number}" for number in (1, 2, 3)] for name in ("cp", "w", "x")
+)
+
+
+def after_a_surge(*spares: Host, misfits: dict[str, str] | None = None, **description) -> Poll:
+    """Return a poll with the host precondition's results for all pools. By default, `w` has an extra Machine.
+
+    Every Machine without a host has a claim. `misfits` maps a pool to the hosts that do not fit it.
+    """
+    poll = make_poll(**{"cp": "old old old", "w": SURGED, "preconditions": "hosts"} | description)
+    seen = poll.snapshot
+    hosts = (*(Host("Server", m.name, HostState.TAKEN, m.name) for m in seen.machines if m.has_host), *spares)
+    unfit = {each.name: (misfits or {}).get(each.name, "").split() for each in seen.pools}
+    usable = frozenset(host.name for host in hosts if host.power_problem is None)
+    claims = tuple(HostClaim(m.name, usable - set(unfit[m.pool]), m.name) for m in seen.machines if not m.has_host)
+    templates = {str(each): TemplateMatch(dict.fromkeys(unfit[each.name], BROKEN)) for each in seen.pools}
+    inventory, waivers = Inventory(hosts, claims, templates), poll.parameters.waive
+    outcomes = tuple(outcome for each in seen.pools for outcome in host_outcomes(seen, each, inventory, waivers))
+    return with_snapshot(poll, probe_results=ProbeResults(poll.now, {Probe.HOSTS: outcomes}))
+
+
+A, B = Host("Server", "a", HostState.FREE), Host("Server", "b", HostState.FREE)
+
+
+@pytest.mark.parametrize(
+    ("spares", "world", "expected"),
+    **cases({
+        "the control plane": ((), {}, CP_HOSTS),
+        "another MachineDeployment": ((), {"cp": "new new new", "x": "old old old"}, X_HOSTS),
+        "only the hosts that are freed": ((), {"cp": "new old new"}, CP_HOSTS[1:2]),
+        "each pool has an extra Machine": ((), {"cp": SURGED}, CP_HOSTS + W_HOSTS),
+        "it is outdated, and still waits": ((), {"w": "old old old old+hostless"}, CP_HOSTS),
+        "it already has a host": ((), {"w": "old old old new+nodeless"}, []),
+        "it is deleting": ((), {"w": f"{SURGED}+deleting"}, []),
+        "one of two is deleting": ((), {"w": f"{SURGED}+deleting new+hostless"}, CP_HOSTS),
+        "a free host": ((A,), {}, []),
+        "a free host that fits only the extra Machine": ((A,), {"misfits": {"cp": "a"}}, []),
+        "a free host that fits neither pool": ((A,), {"misfits": {"cp": "a", "w": "a"}}, CP_HOSTS),
+        "a free host that cannot be powered on": ((replace(A, power_problem=BROKEN),), {}, CP_HOSTS),
+        "one free host for two": ((A,), {"w": f"{SURGED} new+hostless"}, CP_HOSTS),
+        "two free hosts for two": ((A, B), {"w": f"{SURGED} new+hostless"}, []),
+    }),
+)  # fmt: skip
+def test_extra_worker_competes_with_other_pools_while_it_has_no_host_to_take(spares, world, expected) -> None:
+    outcomes = after_a_surge(*spares, **world).snapshot.probe_results.outcomes_by_probe[Probe.HOSTS]
+    assert [f"{each.status} {each.rule}/{each.object_name}" for each in outcomes] == expected
+
+
+@pytest.mark.parametrize(
+    ("waiver", "expected"),
+    [("", []), ("host-match", []), ("host-contention/w-*", []), ("host-contention/cp-*", ["cp-1"]),
+     ("host-contention", ["cp-1"])],
+)  # fmt: skip
+def test_extra_worker_holds_the_control_plane_unless_the_contention_is_waived(waiver, expected) -> None:
+    assert permitted(after_a_surge(waive=waiver)) == expected
