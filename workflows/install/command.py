@@ -58,6 +58,7 @@ ConnectOption = Annotated[
 
 @handle_command_errors
 def install(  # noqa: PLR0913 - a parameter is a flag
+    invocation: typer.Context,
     kubeconfig: KubeconfigOption = None,
     context: ContextOption = None,
     namespace: NamespaceOption = None,
@@ -74,13 +75,11 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     server: ServerOption = None,
     connects: ConnectOption = True,
     applies: Annotated[
-        bool | None,
+        bool,
         typer.Option(
-            "--apply/--no-apply",
-            help="Apply the manifests with kubectl. [default: apply, unless the config file lacks `bundle: true`]",
-            show_default=False,
+            "--apply/--no-apply", help="Apply the manifests with kubectl; by default not if the config's bundle is off."
         ),
-    ] = None,
+    ] = True,
     shortens_sync_period: Annotated[
         bool, typer.Option("--sync-period/--no-sync-period", help="Set Cluster API's sync period to 1m.")
     ] = True,
@@ -103,12 +102,14 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         print_warnings(unused_flag_warnings("with --no-connect", server=server))
 
     step_image = None if image is None else parse_image_reference(image)
+    source = invocation.get_parameter_source("applies")
+    is_apply_given = source is not None and source.name == "COMMANDLINE"
     flags = config.InstallFlags(
         config_path=site,
         image=step_image,
         cluster_name=cluster,
         namespace=namespace,
-        applies_manifests=applies,
+        applies_manifests=applies if is_apply_given else None,
         shortens_sync_period=shortens_sync_period,
         workload_access=(route.kubeconfig, route.context),
         pull_secrets=validate_pull_secrets(image_pull_secret),
