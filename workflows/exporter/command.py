@@ -93,6 +93,7 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
 
 def _print_notes(exported: "Exported", config: "Site") -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
+    from workflows.exporter.replacement_notes import new_pool_notes
     from workflows.safeguards import describe_disabled_safeguards, describe_safeguard_needs
 
     for todo in exported.todos:
@@ -100,7 +101,9 @@ def _print_notes(exported: "Exported", config: "Site") -> None:
     for note in (exported.validation, *exported.not_checked, exported.placeholder):
         if note:
             print_message(note)
-    for note in (*describe_safeguard_needs(config), *describe_disabled_safeguards(config), *exported.notes):
+    for note in (*describe_safeguard_needs(config), *describe_disabled_safeguards(config)):
+        print_message(note)
+    for note in (*exported.notes, *new_pool_notes(exported.changes)):
         print_message(note)
 
 

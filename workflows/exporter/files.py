@@ -60,7 +60,7 @@ from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.placeholder_notes import hook_image_warnings, step_image_warning
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
-from workflows.exporter.replacement_notes import new_pool_notes, replacement_warnings
+from workflows.exporter.replacement_notes import replacement_warnings
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.check_levels import missing_cel_warning
@@ -216,7 +216,6 @@ def _collect_notes(
         yield warning
     yield from collect_hook_warnings(site, templates)
     yield from removed_hook_notes(changes)
-    yield from new_pool_notes(changes)
     yield from replacement_warnings(changes)
 
 

@@ -45,7 +45,10 @@ class _ExportedPool:
 
 
 def new_pool_notes(changes: Iterable[Change]) -> Iterator[str]:
-    """Yield a note for each folder that gets its first pools, whose earlier manifests are unknown here."""
+    """Yield a note for each folder that gets its first pools, whose earlier manifests are unknown here.
+
+    Only the commands print it. `simulate` exports into an empty folder, and would turn it into a warning every time.
+    """
     for change in changes:
         if change.path.name == CONTROL_PLANE_FILE and change.old is None:
             folder = shlex.quote(str(change.path.parent))

@@ -19,6 +19,7 @@ from workflows.exporter.changes import Change
 from workflows.exporter.for_commands import export_files
 from workflows.exporter.gate_notes import crd_install_note
 from workflows.exporter.overlay import BUNDLE_FOLDER
+from workflows.exporter.replacement_notes import new_pool_notes
 from workflows.init import management
 from workflows.install import gates, objects
 from workflows.install.steps import InstallStep
@@ -47,7 +48,8 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Install
     if would_apply_partly or would_move_objects:
         raise CommandError(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
 
-    notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
+    notes = [*todos, *export.notes, *new_pool_notes(export.changes)]
+    notes += [export.validation, *export.not_checked, export.placeholder]
     notes = [note for note in notes if note and note != crd_install_note(path.parent)]  # `install` creates the CRD
     if not export.changes:
         return [], notes

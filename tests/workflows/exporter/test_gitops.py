@@ -272,7 +272,7 @@ def test_export_reports_but_keeps_folder_of_cluster_that_config_no_longer_refers
 
     exported = export(renamed, gitops)
 
-    note, _about_the_new_folder = exported.notes
+    (note,) = exported.notes
     assert note.startswith("overlay/management/homelab is the overlay of no cluster of the site.")
     (files,) = re.findall("Next: git rm ([^;]+);", note)
     ours = ("machine-deployment.yaml", "talos-config-template.yaml", "talos-control-plane.yaml")

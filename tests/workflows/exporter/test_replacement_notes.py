@@ -4,8 +4,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from typer.testing import CliRunner
 
 from workflows import export
+from workflows.cli import app
 from workflows.exporter.changes import Change
 from workflows.exporter.overlay import CLUSTER_FILES, render_overlay
 from workflows.exporter.replacement_notes import replacement_warnings
@@ -67,12 +69,14 @@ def test_edit_of_the_config_file_is_reported_if_it_costs_machines(tmp_path, old,
 
 
 def test_first_export_of_pools_into_a_folder_says_that_the_gate_comes_first(tmp_path):
-    def notes(site):
-        return [note for note in export(site, tmp_path).notes if "install the gate first" in note]
+    def notes(*edit):
+        config(tmp_path, *edit)
+        output = CliRunner().invoke(app, ["export", "--site", str(tmp_path / "rollout.yaml")]).stderr
+        return [note for note in output.splitlines() if "install the gate first" in note]
 
-    assert len(notes(config(tmp_path))) == 1
-    assert notes(config(tmp_path)) == []
-    (note,) = notes(config(tmp_path, "overlay: homelab", "overlay: moved"))
+    assert len(notes()) == 1
+    assert notes() == []
+    (note,) = notes("overlay: homelab", "overlay: moved")
     assert note.endswith("kubectl diff -k overlay/management/moved")
 
 

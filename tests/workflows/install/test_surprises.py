@@ -88,6 +88,7 @@ def test_install_warns_of_replaced_machines_before_it_asks(install):
     config.write_text(config.read_text().replace("    storage:  ", f"{keys}    storage:  "))
     result = install("--yes")
     assert result.exit_code == 0, result.stderr
+    assert "install the gate first" in result.stderr
 
     manifest = Path("overlay/management/homelab/talos-control-plane.yaml")
     manifest.write_text(manifest.read_text().replace("v1.35.0", "v1.35.1"))
