@@ -213,6 +213,40 @@ def request_stopped() -> Cluster:
     return site
 
 
+def request_stopped_until_submit() -> Cluster:
+    """Simulate the same stop under the rule of `stopUntilSubmit`."""
+    site = Installation(stopUntilSubmit="true")
+    site.push("cp", "w")
+    site.until_removed()
+    site.stop()
+    site.live(1500)
+    site.end_processes()
+    return site
+
+
+def request_stopped_and_changed() -> Cluster:
+    """Simulate a stop of certain specs, and then a commit that gives the workers another spec."""
+    site = Installation()
+    site.push("cp", "w")
+    site.until_removed()
+    site.stop()
+    site.live(300)
+    site.push("w")
+    site.live(1200)
+    site.end_processes()
+    return site
+
+
+def request_finished() -> Cluster:
+    """Simulate a triggered run that replaces every machine."""
+    site = Installation()
+    site.push("cp", "w")
+    site.live(3000)
+    site.end_processes()
+    assert len(site.removed) == 5
+    return site
+
+
 def request_continued() -> Cluster:
     """Simulate a run of the workers that loses its pod, and the backstop's run that fails on a dead successor."""
     site = Installation()
@@ -257,6 +291,7 @@ def record(config: Path, folder: Path) -> None:
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
     scenarios += retry_offered, retried, stopped, host_released, host_rebooted
+    scenarios += request_stopped_until_submit, request_stopped_and_changed, request_finished
     for scenario in (*scenarios, workload_broken, successor_passed, request_stopped, request_continued):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
