@@ -195,8 +195,8 @@ class Parameters(BaseModel):
         description="Maximum reboots and deletes per generation and per 24 h. 0 disables remediation.",
     )
     remediate: Remediate = text_field(
-        Remediate.REBOOT_DELETE,
-        description="Allowed remediation actions. Use reboot to never delete a Machine, e.g. with local disks.",
+        Remediate.REBOOT,
+        description="Allowed remediation actions. reboot-delete also deletes a Machine, with its local data.",
     )
     reboot_mode: RebootMode = text_field(RebootMode.POWERCYCLE, description="Talos reboot mode for remediation.")
     stuck_after: Period = text_field(
@@ -218,17 +218,17 @@ class Parameters(BaseModel):
     allow_talos_admin: Switch = text_field("false", description="Accept an os:admin Talos credential.")
     repair_after: Period = text_field(
         "10m",
-        description="Enforce mode: how long a Node must not be Ready before its machine counts as broken. "
+        description="How long a Node must not be Ready before its machine counts as broken. "
         "Choose more than a reboot takes.",
     )
     repair: Switch = text_field(
         "false",
-        description="Enforce mode: remove only unavailable machines, even if more are down than the budget allows. "
+        description="Remove only unavailable machines, even if more are down than the budget allows. "
         "Implies acknowledge.",
     )
     repair_machines: MachineNames = text_field(
         "",
-        description="Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be "
+        description="Comma-separated Machines whose data exists elsewhere. With repair, they may be "
         "removed while another machine is down. Without it, an outdated successor is retried although its hook or "
         "a check fails. Implies acknowledge.",
     )
@@ -242,43 +242,41 @@ class Parameters(BaseModel):
     notify: Notify = template_field(Notify.NOBODY, description="Notification receiver type.")
     notify_secret: OptionalName = template_field("", description="Secret that holds the receiver's URL.")
     windows: Annotated[str, parses_with(parse_windows)] = template_field(
-        "", description="Maintenance windows. Enforce mode grants permits only inside them."
+        "", description="Maintenance windows. A run grants permits only inside them."
     )
     enforce: Switch = template_field("false", description="Grant permits for the Cluster's admission gate.")
     control_plane_provider: Name = template_field(
         "talos", description="The controlPlaneProvider that the Cluster's RBAC, trigger and gate were exported for."
     )
     worker_order: PoolNames = template_field(
-        "", description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name."
+        "", description="Comma-separated MachineDeployments in rollout order. Others follow by name."
     )
     sync_period: Duration = template_field(
-        "0s", description="Enforce mode: the controllers' --sync-period, for estimates and messages. 0s: unknown."
+        "0s", description="The controllers' --sync-period, for estimates and messages. 0s: unknown."
     )
     exempt: Texts = template_field(
         "", description="Comma-separated pools that are not gated: control-plane, or workers/NAME."
     )
-    canary: CanaryText = template_field("", description="Enforce mode: soak times and approval stops, as JSON by pool.")
-    checks: Annotated[str, parses_with(decode_checks)] = template_field(
-        "", description="Enforce mode: health checks, as JSON."
-    )
-    hooks: HooksText = template_field("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
+    canary: CanaryText = template_field("", description="Soak times and approval stops, as JSON by pool.")
+    checks: Annotated[str, parses_with(decode_checks)] = template_field("", description="Health checks, as JSON.")
+    hooks: HooksText = template_field("", description="The names of hooks, as JSON by pool and phase.")
     storage: Annotated[str, parses_with(parse_storage)] = template_field(
-        "", description="Enforce mode: the storage systems, as JSON."
+        "", description="The storage systems, as JSON."
     )
     volumes: Annotated[str, parses_with(parse_volumes)] = template_field(
-        "", description="Enforce mode: what protects the other volumes, as JSON."
+        "", description="What protects the other volumes, as JSON."
     )
     all_volumes: Switch = template_field(
-        "false", description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers."
+        "false", description="The probe `localVolumes` also holds a run for unknown drivers."
     )
     preconditions: Annotated[str, parses_with(parse_probes)] = template_field(
-        "", description="Enforce mode: comma-separated probes to run before a permit."
+        "", description="Comma-separated probes to run before a permit."
     )
     reboot_freed: Switch = template_field(
-        "false", description="Enforce mode: reboot each freed Sidero host that has no power management."
+        "false", description="Reboot each freed Sidero host that has no power management."
     )
     stop_until_submit: Switch = template_field(
-        "false", description="Enforce mode: a stop lasts until a person starts a run, and no commit ends it."
+        "false", description="A stop lasts until a person starts a run, and no commit ends it."
     )
     waive: Waivers = template_field("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
     deadline: Duration = template_field(

@@ -75,7 +75,7 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
         keys = find_disabled_safeguards(
             read_parameters({"clusterName": cluster.name, **site.parameters_of(cluster.namespace, cluster.name)}),
             is_protected=site.protects(cluster),
-            is_strict=site.is_strict(cluster),
+            is_strict=site.protects(cluster),
             tries_hooks=site.try_hooks,
             can_check_hosts=not template_kinds.isdisjoint(INVENTORY_READERS),
         )

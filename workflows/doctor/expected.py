@@ -184,7 +184,7 @@ def _gate_objects(site: Site) -> Iterator[ObjectKey]:
     for cluster in site.enforced:
         yield ObjectKey(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
     for cluster in site.clusters:
-        if site.is_strict(cluster):
+        if site.protects(cluster):
             yield ObjectKey(CLUSTER, cluster.namespace, cluster.name)
 
 

@@ -160,7 +160,7 @@ def _argo_workflows_files(site: Site) -> Iterator[_File]:
     hook_templates = hooks.build_templates(as_exportable_site(site))
     yield f"{folder}/{TEMPLATE_FILE}", [template.build_run_template(site, hook_templates)]
     yield f"{folder}/{DRILL_FILE}", [template.build_drill_template(site, hook_templates)]
-    if site.backstop:
+    if site.backstop_mode:
         yield f"{folder}/{_BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
     yield f"{folder}/{kustomize.CONFIGURATION_FILE}", [kustomize.transformer_config(site)]
     if site.secrets:
@@ -178,7 +178,7 @@ def _capi_rollout_files(site: Site) -> Iterator[_File]:
         yield f"capi-rollout/{SETTINGS_FILE}", config_maps
 
     yield from _files_by_kind(_TRIGGER_FILES, trigger(site))
-    if site.backstop:
+    if site.backstop_mode:
         yield f"capi-rollout/{_BACKSTOP_FILE}", [backstop.cron_workflow(site)]
     if site.monitoring:
         yield from _files_by_kind(_MONITORING_FILES, monitoring.build_manifests(site))
@@ -219,7 +219,7 @@ def _build_kustomizations(site: Site, rollout_files: Iterable[str]) -> Iterator[
 
 def _argo_kustomization(site: Site) -> Manifest:
     templates = [TEMPLATE_FILE]
-    if site.backstop:
+    if site.backstop_mode:
         templates.append(_BACKSTOP_TEMPLATE_FILE)
     return kustomize.template_kustomization(site, *templates, DRILL_FILE)
 

@@ -94,7 +94,7 @@ def _ineffective_setting_notes(site: Site) -> Iterator[str]:
     for cluster in site.clusters:
         if cluster.worker_order and not site.enforces(cluster):
             yield f"workerOrder of {cluster.namespace}/{cluster.name} has no effect in watch mode"
-    if site.preconditions.probes and not site.enforced:
+    if site.preconditions.probes and "preconditions" in site.model_fields_set and not site.enforced:
         yield "preconditions: a run in watch mode verifies only the versions"
     yield from _unmatched_waiver_notes(site)
 
@@ -220,7 +220,7 @@ def _erasure_circumstances(site: Site, cluster: Cluster) -> RemovalCircumstances
     remediates = site.remediation.enabled and int(parameters["maxRemediations"]) > 0
     return RemovalCircumstances(
         disk_erasure=SIDERO_ERASURE if cluster.uses_sidero else None,
-        remediation_may_delete=remediates and parameters.get("remediate") != Remediate.REBOOT,
+        remediation_may_delete=remediates and parameters.get("remediate") == Remediate.REBOOT_DELETE,
     )
 
 

@@ -203,7 +203,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
             f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
         )
 
-    starts_runs_automatically = site.events.enabled or site.backstop
+    starts_runs_automatically = site.events.enabled or site.backstop_mode
     for cluster in targets:
         key = _cluster_key(cluster)
         if not site.enforces(cluster):
@@ -213,7 +213,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
             )
         elif not cluster.trigger:
             continue  # no run starts by itself
-        elif site.backstop == "all":
+        elif site.backstop_mode == "all":
             yield (
                 f"cluster {key} has a trigger, and with `backstop: all` any change starts a run without waiting for "
                 "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"

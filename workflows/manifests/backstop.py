@@ -251,8 +251,8 @@ def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | No
             untriggered.append(f"{cluster.namespace}/{cluster.name}")
 
     starts = BackstopStarts.LOST_EVENTS.value  # what `backstop: true` stands for
-    if isinstance(site.backstop, str):
-        starts = site.backstop
+    if isinstance(site.backstop_mode, str):
+        starts = site.backstop_mode
     values = {
         "namespaces": ",".join(namespaces),
         "controlPlanes": _format_control_planes(site, clusters, namespaces),

@@ -136,7 +136,7 @@ def _find_unsafe_changes(site: Site, generated: Manifest, customized: Manifest) 
     yield from _check_spec(old, new)
 
     # The backstop looks up finished runs, and so do the user's own Workflows, which run as `submitter`.
-    needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
+    needs_run_history = bool(site.backstop_mode) or "submitter" in site.service_accounts
     if needs_run_history and new.get("ttlStrategy") != old["ttlStrategy"]:
         yield "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
     yield from _check_templates(old, new)

@@ -165,7 +165,7 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     if control_planes and site.events.enabled:
         rules = rbac_rules_for(control_planes, EVENT_SOURCE_VERBS)
         yield BoundRole(EVENT_SOURCE_ACCOUNT, namespace, rules, service_account_names=(EVENT_SOURCE_ACCOUNT,))
-    if site.backstop:
+    if site.backstop_mode:
         yield from _backstop_roles(site, namespace)
 
 
@@ -185,7 +185,7 @@ def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles of the ServiceAccounts that exist only if the config file enables them."""
     if site.has_trigger:
         yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, service_account_names=(SENSOR_ACCOUNT,))
-    if site.backstop:
+    if site.backstop_mode:
         yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP_NAME,))
         yield from _settings_roles(site, BACKSTOP_NAME)
     if "submitter" in site.service_accounts:

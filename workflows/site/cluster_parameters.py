@@ -60,7 +60,7 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
     if waivers:
         parameters["waive"] = ",".join(waivers)
 
-    if site.enforces(cluster) or site.backstop:
+    if site.enforces(cluster) or site.backstop_mode:
         parameters["automaticRuns"] = _automatic_runs(site, cluster).value
     if site.enforces(cluster):
         parameters |= _enforce_mode_parameters(site, cluster)
@@ -70,9 +70,9 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
 def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:
     if not cluster.trigger:
         return AutomaticRuns.NONE
-    if isinstance(site.backstop, str):
-        return AutomaticRuns(site.backstop)
-    if site.backstop:
+    if site.backstop_mode in ("continue", "all"):
+        return AutomaticRuns(site.backstop_mode)
+    if site.backstop_mode is True:
         return AutomaticRuns.LOST_EVENTS
     return AutomaticRuns.TRIGGER if site.has_trigger else AutomaticRuns.NONE
 
@@ -84,8 +84,7 @@ def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]
         parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
         parameters["rebootFreed"] = "true"
-    if site.stop_until_submit:
-        parameters["stopUntilSubmit"] = "true"
+    parameters["stopUntilSubmit"] = "true"
 
     if canary := cluster_canary_json(site, cluster):
         parameters["canary"] = canary

@@ -2,12 +2,13 @@
 
 from typing import Annotated, Literal
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.parameters import Notify
+from workflows.site.migrations import migrate_config
 from workflows.site.sections.checks import Checks
 from workflows.site.sections.clusters import RUN_PARAMETERS_SCHEMA, Cluster, Protect
 from workflows.site.sections.forms import (
@@ -46,16 +47,18 @@ class SiteKeys(ConfigSection):
     """The container image that the workflow steps run."""
     clusters: tuple[Cluster, ...] = Field(strict=False)
     """The workload clusters. At least one is required."""
-    enforce: bool = False
-    """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/how-it-works.md."""
+    enforce: bool = True
+    """Hold each machine until a run permits its removal. If false, there is no gate, and runs only watch. See
+    docs/watch-mode.md.
+    """
     preconditions: Preconditions = Preconditions()
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
     hosts: Hosts = Hosts()
     """Bare-metal hosts without a BMC."""
-    protect: Protect = False
-    """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
-    unavailability budget. `strict` also rejects deleting a Cluster or its Namespace, and holds the scale-down of a pool
-    with a soak, a check, a hook per machine or `localVolumes` until a run permits it. See docs/gitops.md.
+    protect: Protect = "strict"
+    """Reject the deletion of a Cluster, of its Namespace or of a pool that has machines, and a scale-down that exceeds
+    the unavailability budget. Hold the scale-down of a pool with a soak, a check, a hook per machine or `localVolumes`
+    until a run permits it. `false` turns all that off. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
@@ -63,41 +66,39 @@ class SiteKeys(ConfigSection):
     Set it only if that controller does not run as a ServiceAccount named `capi-manager`.
     """
     soak: Soak | None = None
-    """Enforce mode: time to wait after each new machine becomes available before the rollout
+    """Time to wait after each new machine becomes available before the rollout
     continues, such as `10m`.
     """
     approval: Approval | None = None
-    """Enforce mode: the points at which a run waits until a person approves."""
+    """The points at which a run waits until a person approves."""
     storage: StorageList = ()
-    """Enforce mode: the storage systems that keep data on the machines' disks. See docs/storage.md."""
+    """The storage systems that keep data on the machines' disks. See docs/storage.md."""
     volumes: VolumesList = ()
-    """Enforce mode: what protects the volumes that no `storage` entry covers. See docs/storage.md."""
+    """What protects the volumes that no `storage` entry covers. See docs/storage.md."""
     checks: Checks = ()
-    """Enforce mode: health checks that must pass before each healthy machine is removed, and after the last machine is
+    """Health checks that must pass before each healthy machine is removed, and after the last machine is
     replaced. See docs/checks.md.
     """
     hooks: Hooks = Hooks()
-    """Enforce mode: your own steps to run before and after each rollout and each machine.
+    """Your own steps to run before and after each rollout and each machine.
 
     Hooks set on a cluster or pool run after these.
     """
-    try_hooks: bool = False
-    """Enforce mode: before its first permit, a run proves that its hooks can start, without calling them."""
-    stop_until_submit: bool = False
-    """Enforce mode: a stop lasts until a person starts a run. If false, a commit that gives a pool a new spec also ends
-    its stop. See docs/stop-and-override.md.
+    try_hooks: bool = True
+    """Before its first permit, a run proves that its hooks can start, without calling them. Turn it off if one hook
+    creates what another needs to start, such as a Secret.
     """
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
-    """Enforce mode: how many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
+    """How many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider = registry.DEFAULT_PROVIDER
     """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
     control_plane_service_account: ServiceAccount | None = None
-    """Enforce mode: the ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
+    """The ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
 
     Set it only if it differs from the provider's default.
     """
     sync_period: SyncPeriod | None = None
-    """Enforce mode: the `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
+    """The `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
     to act on a permit. `init` detects it.
     """
     parameters: RunValues = Field(default={}, json_schema_extra=RUN_PARAMETERS_SCHEMA)
@@ -113,18 +114,19 @@ class SiteKeys(ConfigSection):
     windows: tuple[WindowText, ...] = Field(default=(), strict=False)
     """Maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`.
 
-    Clusters in enforce mode roll out only during them.
+    Clusters roll out only during them.
     """
     bundle: bool = False
     """Generate the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
 
-    Without it, `install` writes the files and applies nothing. With plain kubectl in enforce mode, install the
+    Without it, `install` writes the files and applies nothing. With plain kubectl, install the
     RolloutPermit CRD first.
     """
-    backstop: Backstop = False
+    backstop: Backstop | None = None
     """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
-    has had none. `continue` also continues a rollout after a harmless interruption. `all` also starts runs for
-    worker-only commits and certificate rotations. See docs/install.md#unattended-operation.
+    has had none. `continue`, the default, also continues a rollout after a harmless interruption. `all` also starts
+    runs for worker-only commits and certificate rotations. With `events.enabled: false`, the default is to start no
+    run. See docs/install.md#unattended-operation.
     """
     backstop_ping: PingSecret | None = None
     """Name of a Secret in `argo.namespace` with the key `url`, and optionally `proxy`. The backstop sends a GET there
@@ -142,6 +144,18 @@ class SiteKeys(ConfigSection):
     """Generate Prometheus Operator alerts and a Grafana dashboard."""
     secrets: tuple[Annotated[str, Field(pattern=SOPS_FILE_NAME)], ...] = Field(default=(), strict=False)
     """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _migrate(cls, config: object) -> object:
+        return migrate_config(config)
+
+    @property
+    def backstop_mode(self) -> bool | Literal["notify", "continue", "all"]:
+        """The `backstop` that applies. Whoever has turned the trigger off gets no run without asking for it."""
+        if self.backstop is not None:
+            return self.backstop
+        return "continue" if self.events.enabled else "notify"
 
     @property
     def namespaces(self) -> tuple[str, ...]:
@@ -180,9 +194,12 @@ class SiteKeys(ConfigSection):
 
     def preconditions_of(self, cluster: Cluster) -> Preconditions:
         """Return the preconditions of a cluster's runs. A run reboots only a host that the `hosts` probe has found."""
-        if self.reboots_hosts(cluster):
-            return self.preconditions.model_copy(update={"hosts": True})
-        return self.preconditions
+        adapter = self.adapter_of(cluster)
+        derived = {
+            "hosts": self.reboots_hosts(cluster) or (self.preconditions.hosts and cluster.has_host_inventory),
+            "talosctl": bool(adapter and adapter.uses_talos) and self.preconditions.talosctl,
+        }
+        return self.preconditions.model_copy(update=derived)
 
     def node_test_image_of(self, cluster: Cluster) -> str:
         """Return the image of a cluster's node test, or "" if it is not to have the test."""
@@ -190,16 +207,7 @@ class SiteKeys(ConfigSection):
 
     def protects(self, cluster: Cluster) -> bool:
         """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
-        return bool(self._protection_of(cluster))
-
-    def is_strict(self, cluster: Cluster) -> bool:
-        """Return whether `protect: strict` applies to a cluster."""
-        return self._protection_of(cluster) == "strict"
-
-    def _protection_of(self, cluster: Cluster) -> Protect:
-        if not self.enforces(cluster):
-            return False
-        return self.protect if cluster.protect is None else cluster.protect
+        return self.enforces(cluster) and bool(self.protect if cluster.protect is None else cluster.protect)
 
     def provider_of(self, cluster: Cluster) -> str:
         """Return a cluster's `controlPlaneProvider`."""

@@ -34,6 +34,7 @@ from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import format_errors, located_error, read_document
 from workflows.site.hook_levels import hooks_parameter, merge_phase_hooks, require_valid_hooks
 from workflows.site.keys import SiteKeys
+from workflows.site.migrations import describe_migrations
 from workflows.site.patches import PatchSource, PatchSources
 from workflows.site.sections.check_mistakes import find_lost_negations
 from workflows.site.sections.checks import EXPORT_CONTEXT
@@ -88,6 +89,7 @@ class Site(SiteKeys):
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
     _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)
     _export_error: str = PrivateAttr(default="")
+    _migration_notes: tuple[str, ...] = PrivateAttr(default=())
     _as_loaded: _LoadedValues = PrivateAttr(default_factory=_LoadedValues)
 
     @model_validator(mode="after")
@@ -106,7 +108,7 @@ class Site(SiteKeys):
 
     @model_validator(mode="after")
     def _require_backstop_for_ping(self) -> "Site":
-        if self.backstop_ping and not self.backstop:
+        if self.backstop_ping and not self.backstop_mode:
             raise ValueError("backstopPing: backstop is false, so nothing would ping; set backstop, or remove this key")
         return self
 
@@ -198,6 +200,11 @@ class Site(SiteKeys):
     @property
     def has_hooks(self) -> bool:
         return any(hooks_parameter(self, cluster) for cluster in self.enforced)
+
+    @property
+    def migration_notes(self) -> tuple[str, ...]:
+        """Notes on the keys of the config file that no longer have an effect."""
+        return self._migration_notes
 
     @property
     def hook_files(self) -> HookFiles:
@@ -312,8 +319,9 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
     patch_sources = PatchSources()
     root = expand_shorthands(read_document(path, read_file), path.parent, errors, patch_sources, read_file)
     context = EXPORT_CONTEXT if for_export else None
+    config = root.to_python()
     try:
-        site = SiteFile.model_validate(root.to_python(), context=context)
+        site = SiteFile.model_validate(config, context=context)
     except ValidationError as error:
         parent_keys = dict.fromkeys(CONFIGURABLE_PARAMETERS, "parameters")
         errors += format_validation_errors(root, SiteFile, error, PATTERN_DESCRIPTIONS, parent_keys)
@@ -332,6 +340,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
     loaded_values["parameters"] = dict(site.parameters)  # a copy, because a program can change this dict in place
     site._as_loaded = _LoadedValues(loaded_values, path.absolute())
     site._patch_sources = patch_sources
+    site._migration_notes = tuple(describe_migrations(config))
     site._hook_files = HookFiles(path.absolute().parent)
     return site
 

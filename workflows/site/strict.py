@@ -19,7 +19,7 @@ _EVERY_POOL = ""  # the pool key of a soak time, a check or a hook that applies 
 
 def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
     """Return a strict cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
-    if not site.is_strict(cluster):
+    if not site.protects(cluster):
         return ScaleDownGatedPools()
 
     safeguards = _Safeguards(site, cluster)

@@ -13,15 +13,18 @@ from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.sections.forms import ConfigSection, KeyPath, make_validation_error
 from workflows.site.sections.pools import sets_installer_image
 
-ENFORCE_ONLY_KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
-"""The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
+ENFORCE_ONLY_KEYS = ("soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
+"""The config file keys (in snake case) that watch mode rejects, at the top, cluster or pool level.
+
+The safeguards, such as `protect`, are on by default, so `enforce: false` simply turns them off with the gate.
+"""
 
 
 def validate_enforce_only_keys(site: SiteKeys) -> None:
-    """Raise a ValidationError that lists every key that needs enforce mode, and lacks it."""
+    """Raise a ValidationError that lists every key that watch mode cannot honor."""
     errors: list[InitErrorDetails] = []
     if not site.enforced:
-        errors += _section_errors(site, path=(), subject="at least one cluster")
+        errors += _section_errors(site, path=(), subject="every cluster")
 
     watch_mode_clusters = {index: cluster for index, cluster in enumerate(site.clusters) if not site.enforces(cluster)}
     for index, cluster in watch_mode_clusters.items():
@@ -40,14 +43,14 @@ def validate_enforce_only_keys(site: SiteKeys) -> None:
 
 
 def _section_errors(section: ConfigSection, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
-    """Yield an error for each enforce-only key that a section sets. `subject` names what needs `enforce: true`."""
+    """Yield an error for each enforce-only key that a section sets. `subject` names what has `enforce: false`."""
     for key in ENFORCE_ONLY_KEYS:
         if value := getattr(section, key, None):  # not every level has every key
             yield _needs_enforce_error((*path, to_camel(key)), value, subject)
 
 
 def _needs_enforce_error(path: KeyPath, value: object, subject: str) -> InitErrorDetails:
-    text = f"needs enforce: true for {subject}, because a run in watch mode cannot hold a machine (docs/install.md)"
+    text = f"{subject} has enforce: false, so no run can hold a machine; remove one of the keys (docs/watch-mode.md)"
     return make_validation_error(path, text, value)
 
 
@@ -63,8 +66,8 @@ def validate_provider_keys(site: SiteKeys) -> None:
 
     if site.hosts.reboot_freed and not any(map(site.reboots_hosts, site.clusters)):
         raise ValueError(
-            "hosts.rebootFreed: no cluster in enforce mode has `machines: MetalMachine`; set enforce: true for a "
-            "cluster on Sidero Metal, or remove the key"
+            "hosts.rebootFreed: no cluster has both `machines: MetalMachine` and a gate; remove the key, or remove "
+            "enforce: false from a cluster on Sidero Metal"
         )
     _validate_shared_account(site)
 

@@ -181,7 +181,7 @@ def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
                 workflow = get_dict(trigger, "template", "k8s", "source", "resource")
                 yield _WorkflowSource(owner=sensor, manifest=workflow, apply_command=APPLY_MANAGEMENT_OVERLAY)
 
-    if site.backstop:
+    if site.backstop_mode:
         cron = facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)
         if cron:
             yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)

@@ -65,8 +65,8 @@ def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool
         message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
         yield failure_row(message, _EXPORT_AND_APPLY)
     elif not site.protects(cluster):
-        keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
-        yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")
+        key = "protect" if site.enforces(cluster) else "enforce"
+        yield good(f"{cluster_name}: off by {key}: false, so deleting a pool deletes all its machines")
     else:
         yield from _report_probe(facts.protection_test_result(cluster), cluster_name, policies_match=policies_match)
 
@@ -103,7 +103,7 @@ def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
-    if not facts.site.is_strict(cluster):
+    if not facts.site.protects(cluster):
         return
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     if not live_cluster:

@@ -32,10 +32,10 @@ def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
     cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP_NAME)
     subject = f"CronWorkflow {namespace}/{BACKSTOP_NAME}"
 
-    if not facts.site.backstop and cron:  # `kubectl apply` does not delete what is no longer exported
+    if not facts.site.backstop_mode and cron:  # `kubectl apply` does not delete what is no longer exported
         delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP_NAME}"
         yield warning_row(f"backstop is false, but {subject} is left over, and can still start runs", delete)
-    elif not facts.site.backstop:
+    elif not facts.site.backstop_mode:
         message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
         message = "; ".join([message, *describe_unreported(facts.site)])
         yield warning_row(message, "set `backstop: continue` in rollout.yaml")

@@ -80,14 +80,14 @@ def why_submit_is_needed(
     """Return why neither the Sensor nor the backstop would start the simulated run, or "" if one of them would."""
     if not cluster.trigger:
         return "the cluster has trigger: false"
-    if not (site.has_trigger or site.backstop):
+    if not (site.has_trigger or site.backstop_mode):
         return "events and backstop are off"
 
     if blueprint.control_plane not in changed_pools:
         has_work = any(not (pool.exempt and parameters.enforce) for pool in changed_pools)
         if not has_work:
             return "no machine needs a run"
-        if site.backstop != "all":
+        if site.backstop_mode != "all":
             return "only workers change, and backstop is not all"
 
     # An automatic run has the parameters of the config. A narrower scope matters only if it omits a changed pool.

@@ -78,7 +78,6 @@ def build_rollout_permit(site: Site, cluster: Cluster) -> Manifest:
         if cluster.exempt.keys:
             metadata["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
 
-    if site.is_strict(cluster):
         metadata["labels"][SCALE_DOWN_STEP_LABEL] = str(strict.max_scale_down_step(site, cluster))
         if held_pools := strict.held_pools(site, cluster):
             metadata["annotations"][HELD_POOLS_ANNOTATION] = str(held_pools)
@@ -111,13 +110,10 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
     policies.append(_policy_manifest(name, scale_policy))
     bindings.append(_binding_manifest(name, protection.scale_binding_spec(namespace)))
 
-    # `protect: strict` also rejects the deletion of a Cluster or of its Namespace.
-    strict_names = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
-    if strict_names:
-        name = deletion.policy_name(namespace)
-        policies.append(_policy_manifest(name, deletion.policy_spec(namespace, strict_names)))
-        bindings.append(_binding_manifest(name, deletion.binding_spec(namespace)))
-    if strict_names and namespace not in namespaces.UNDELETABLE_NAMESPACES:
+    name = deletion.policy_name(namespace)
+    policies.append(_policy_manifest(name, deletion.policy_spec(namespace, protected_names)))
+    bindings.append(_binding_manifest(name, deletion.binding_spec(namespace)))
+    if namespace not in namespaces.UNDELETABLE_NAMESPACES:
         name = namespaces.policy_name(namespace)
         policies.append(_policy_manifest(name, namespaces.policy_spec(namespace)))
         bindings.append(_binding_manifest(name, namespaces.binding_spec(namespace)))

@@ -18,6 +18,7 @@ from pydantic.config import JsonDict
 from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, not_infrastructure_reason
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
+from workflows.site.migrations import migrate_protect
 from workflows.site.sections.checks import Checks
 from workflows.site.sections.forms import (
     API_VERSION,
@@ -71,6 +72,12 @@ class Infrastructure(ConfigSection):
         return infrastructure_kind(self.machines, self.group, self.version)
 
 
+_KNOWN_INFRASTRUCTURE = (
+    Infrastructure(version="v1alpha3", machines="MetalMachine", templates="MetalMachineTemplate"),
+    Infrastructure(version="v1beta1", machines="Metal3Machine", templates="Metal3MachineTemplate"),
+)
+
+
 def _wrap_single_mapping(value: object) -> object:
     """Accept one mapping in place of a list of mappings."""
     return [value] if isinstance(value, dict) else value
@@ -78,8 +85,8 @@ def _wrap_single_mapping(value: object) -> object:
 
 def _validate_protect(value: object) -> object:
     if not (isinstance(value, bool) or value == "strict"):
-        raise ValueError(f"seen {value!r}, expected true, false or strict")
-    return value
+        raise ValueError(f"seen {value!r}, expected strict or false")
+    return migrate_protect(value)
 
 
 _Strict = Annotated[Literal["strict"], WithJsonSchema({"type": "string", "enum": ["strict"]})]
@@ -140,7 +147,7 @@ class Cluster(ConfigSection):
             _wrap_single_mapping,
             json_schema_input_type=Infrastructure | tuple[Infrastructure, ...],
         ),
-    ]
+    ] = _KNOWN_INFRASTRUCTURE
     """The infrastructure providers of this cluster's machines.
 
     Generated manifests use the first; RBAC permissions cover all of them.
@@ -154,7 +161,7 @@ class Cluster(ConfigSection):
     protect: Protect | None = None
     """Overrides the top-level `protect` for this cluster."""
     trigger: bool = True
-    """Enforce mode: if false, neither Argo Events nor the backstop starts a run for this cluster. Every change is then
+    """If false, neither Argo Events nor the backstop starts a run for this cluster. Every change is then
     held until you, or a Workflow of yours, submit one.
     """
     windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
@@ -183,7 +190,7 @@ class Cluster(ConfigSection):
     hooks: Hooks = Hooks()
     """Hooks for this cluster. They run after the top-level `hooks`."""
     worker_order: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
-    """The order in which enforce mode rolls out MachineDeployments, by name.
+    """The order in which a run rolls out MachineDeployments, by name.
 
     Unlisted ones follow alphabetically. Defaults to the order of the `workers` entries that set `replicas`.
     """
@@ -246,6 +253,11 @@ class Cluster(ConfigSection):
                     "remove the hooks, or remove the pool from exempt"
                 )
         return self
+
+    @property
+    def has_host_inventory(self) -> bool:
+        """Whether a run can read the bare-metal hosts behind this cluster's machines."""
+        return any(provider.machines in ("MetalMachine", "Metal3Machine") for provider in self.infrastructure)
 
     @property
     def uses_sidero(self) -> bool:

@@ -119,7 +119,9 @@ def is_placeholder_image(image: str) -> bool:
 
 class Remediation(ConfigSection):
     enabled: bool = False
-    """Allow runs to reboot a stuck machine, and to delete it if it stays stuck."""
+    """Allow runs to reboot a stuck machine. With the parameter `remediate: reboot-delete`, they also delete it if it
+    stays stuck.
+    """
     talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a talosconfig with the role
     `os:operator`, used to reboot stuck machines and, with `hosts.rebootFreed`, freed hosts.
@@ -128,7 +130,7 @@ class Remediation(ConfigSection):
 
 class Hosts(ConfigSection):
     reboot_freed: bool = False
-    """Enforce mode, for Sidero Metal: reboot each freed host that has no BMC, so that Sidero **erases all its disks**.
+    """For Sidero Metal: reboot each freed host that has no BMC, so that Sidero **erases all its disks**.
     It implies `preconditions.hosts`, and needs the credential in `remediation.talosSecret`. See docs/hosts.md.
     """
 

@@ -1,9 +1,10 @@
 """The config key `preconditions`, and its conversion to run parameters."""
 
 import re
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
+from pydantic.alias_generators import to_camel
 
 from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, validate_waiver
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -11,7 +12,9 @@ from workflows.site.sections.forms import IMAGE_REFERENCE, IMAGE_REPOSITORY, PAT
 from workflows.site.sections.installation import Image
 
 _TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
+_TESTED_TALOSCTL_TAG = "v1.12.6"
 NODE_TEST_IMAGE = "docker.io/library/python:3.13-alpine"
+_DEPENDENTS = {"localVolumes": "allVolumes", "workloads": "nodeTest"}
 
 
 class TalosctlImage(Image):
@@ -29,9 +32,11 @@ class DisruptionBudgets(ConfigSection):
 
 
 def _expand_budgets_switch(value: object) -> object:
-    if isinstance(value, bool):
-        return {"secret": KUBECONFIGS_SECRET} if value else None
-    return value
+    return {"secret": KUBECONFIGS_SECRET} if value is True or value is None else value
+
+
+def _expand_talosctl_switch(value: object) -> object:
+    return {"tag": _TESTED_TALOSCTL_TAG} if value is True or value is None else value
 
 
 class ClusterPreconditions(ConfigSection):
@@ -42,48 +47,51 @@ class ClusterPreconditions(ConfigSection):
 
 
 class Preconditions(ClusterPreconditions):
-    """The conditions that a run in enforce mode verifies before each permit.
+    """The conditions that a run verifies before each permit. `false` turns one off.
 
     Kubernetes versions are always verified.
     """
 
-    references: bool = False
+    references: bool = True
     """Verify that the bootstrap and infrastructure templates that pools reference exist, as well as any referenced
-    Secrets that the run may read. Enabling this grants runs `list` on the templates.
+    Secrets that the run may read. This grants runs `list` on the templates.
     """
-    talosctl: TalosctlImage | None = None
+    talosctl: Annotated[
+        TalosctlImage | Literal[False],
+        BeforeValidator(_expand_talosctl_switch, json_schema_input_type=bool | TalosctlImage | None),
+    ] = Field(default=True, validate_default=True)
     """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag, or
     that of the bootstrap provider if it is older.
     """
-    hosts: bool = False
+    hosts: bool = True
     """For Sidero Metal and Metal3: verify that the bare-metal host of a removed machine can be reused for its
-    replacement. Enabling this grants runs `list` on the hosts, through a ClusterRole for Sidero.
+    replacement. This grants runs `list` on the hosts, through a ClusterRole for Sidero.
     """
-    images: bool = False
+    images: bool = True
     """Verify that the OS, installer and Kubernetes images exist. The step pods must be able to reach them."""
     disruption_budgets: Annotated[
-        DisruptionBudgets | None,
+        DisruptionBudgets | Literal[False],
         BeforeValidator(_expand_budgets_switch, json_schema_input_type=bool | DisruptionBudgets | None),
-    ] = None
+    ] = Field(default=True, validate_default=True)
     """Verify that no PodDisruptionBudget makes a drain impossible. `true` uses the kubeconfig that `connect` stores. To
     use your own, name its Secret instead. The step pods must be able to reach the workload cluster.
     """
-    local_volumes: bool = False
+    local_volumes: bool = True
     """Hold a machine that has a bound node-local volume which no `storage` entry covers. Also hold a rollout
     for a known storage system on the machines that has neither an entry nor a check. Needs `connect`.
     """
-    all_volumes: bool = False
+    all_volumes: bool = True
     """Hold a rollout until `storage` or `volumes` accounts for every bound volume that is not known to be external.
-    Rook, Longhorn and LINSTOR need an answer even without a volume. It turns on `localVolumes`.
+    Rook, Longhorn and LINSTOR need an answer even without a volume. `localVolumes: false` turns it off too.
     """
-    workloads: bool = False
+    workloads: bool = True
     """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, the
     owners of its other pods, and the labels and resources that they used. Also hold it for a new taint, and for a
     workload that breaks anywhere in the cluster. Needs `connect`.
     """
-    node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = False
+    node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = True
     """Test each Node's pod network, access to the API, DNS, kubelet and clock, with a DaemonSet that `connect` deploys.
-    A new Node must pass each test that the old one passed. It turns on `workloads`. Instead of `true`, you can name an
+    A new Node must pass each test that the old one passed. `workloads: false` turns it off too. You can name an
     image with Python 3.11 or newer, which replaces `docker.io/library/python:3.13-alpine`.
     """
 
@@ -97,27 +105,19 @@ class Preconditions(ClusterPreconditions):
 
     @model_validator(mode="before")
     @classmethod
-    def _imply_workloads(cls, section: object) -> object:
-        if not isinstance(section, dict) or not section.get("nodeTest", section.get("node_test")):
-            return section
-        if section.get("workloads") is False:
-            raise ValueError("nodeTest contradicts workloads: false; turn both on, or both off")
-        return {"workloads": True} | section
-
-    @model_validator(mode="before")
-    @classmethod
-    def _imply_local_volumes(cls, section: object) -> object:
-        """Turn on `localVolumes` if `allVolumes` is true. Python callers may spell both in snake case."""
+    def _turn_off_dependents(cls, section: object) -> object:
+        """Turn off a precondition together with the one that it extends. Keys can be in snake case too."""
         if not isinstance(section, dict):
             return section
-        all_volumes = section.get("allVolumes", section.get("all_volumes"))
-        if all_volumes is not True:
-            return section
-
-        key = "local_volumes" if "local_volumes" in section else "localVolumes"
-        if section.get(key) is False:
-            raise ValueError("allVolumes: true contradicts localVolumes: false; give both the same value")
-        return {key: True} | section
+        given = {to_camel(str(key)): value for key, value in section.items()}
+        for base, dependent in _DEPENDENTS.items():
+            if given.get(base) is not False:
+                continue
+            if given.get(dependent):
+                raise ValueError(f"{dependent} contradicts {base}: false; turn both on, or both off")
+            if dependent not in given:
+                section = section | {dependent: False}
+        return section
 
     @property
     def node_test_image(self) -> str:
