@@ -32,9 +32,7 @@ from guards.parameters import Role, Scope
 from guards.shared.check_specs import Check
 from guards.shared.messages import cli_hints
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
-from guards.shared.values import Boot, MachineDeletion
-from guards.shared.values import Ready as Ready
-from guards.shared.values import Reference as Reference
+from guards.shared.values import Boot, MachineDeletion, Ready, Reference
 
 T = TypeVar("T")
 _NO_REFERENCE = Reference("", "", "")

@@ -11,9 +11,10 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any
 
-from guards.core.model import Machine, Memoizing, Pool, Ready, Snapshot
+from guards.core.model import Machine, Memoizing, Pool, Snapshot
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
+from guards.shared.values import Ready
 
 UPDATE_SETTLE_TIME = timedelta(seconds=90)
 """How long to wait after an in-place update reports that it has ended.

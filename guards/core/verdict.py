@@ -162,11 +162,6 @@ class Wait:
             status = f"{self.delayed_machines_text} is held"
         return with_status(Finding(self.rule, self.text, self.pool, remedies=self.remedies, key=self.key), status)
 
-    # Former field names, kept for programs that read `Result.suspension`.
-    seen = property(lambda wait: wait.detail)
-    before = property(lambda wait: wait.delayed_machines_text)
-    about = property(lambda wait: wait.awaited_description)
-
 
 @dataclass(frozen=True, slots=True)
 class Approval:

@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Iterable
 
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
+from guards.shared.values import Ready
 
 
 def join_truncated(texts: Iterable[str], most: int = 3) -> str:

@@ -19,13 +19,14 @@ from guards.judge.findings import RuleFinding, RuleLevel, format_for_offline, su
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities
 from guards.judge.talos.rules import rejected_by_talosctl
+from guards.shared.files import MIB
+from guards.shared.located import SourceLocation
+from guards.shared.yaml_reading import InvalidYaml
 from guards.talos import talosctl
 from workflows.exporter.successors import build_successor
 from workflows.site import Cluster, Pool, Site, SiteError
 from workflows.site.patches import KEEP_BOM_KEY, PatchSource, find_altered_scalars
-from workflows.yamls.input_files import BOM, MIB, InputLimitExceeded, parse
-from workflows.yamls.located import SourceLocation
-from workflows.yamls.reading import InvalidYaml
+from workflows.yamls.input_files import BOM, InputLimitExceeded, parse
 
 _MAX_NAMED_POOLS = 3
 

@@ -9,10 +9,10 @@ from dataclasses import replace
 
 from guards.judge.successor import Capabilities, ConfigObject, Successor, parse_patch_text
 from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
+from guards.shared.located import SourceLocation, YamlNode, to_node
 from workflows.manifests import cluster as manifests
 from workflows.site import Cluster, ControlPlane, Pool, Site
 from workflows.site.patches import PatchSource
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 _CONFIG_FILE_LOCATION = SourceLocation("", 0)
 """The location of a key of the config file. Only patches keep their lines, so findings name the pool instead."""

@@ -17,7 +17,7 @@ from guards.core.gate.machines.accounting import (
 )
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.plan import all_holds, plan
-from guards.core.model import Pool, Ready
+from guards.core.model import Pool
 from guards.core.permits import Permit
 from guards.core.poll import Poll
 from guards.core.remediation.quorum import quorum_size
@@ -26,6 +26,7 @@ from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
+from guards.shared.values import Ready
 from workflows.live.known_waits import predict_waits
 from workflows.live.last_failure import last_failure
 from workflows.live.next_run import predict_refusals

@@ -27,13 +27,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from guards.core.wording import join_truncated
+from guards.shared.located import SourceLocation, YamlNode, to_node
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.findings import VerifyFinding, build_and_verify_command, make_error, make_warning
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.objects import objects_in
 from workflows.gitops.repository.files import FileReader, UnreadableFile, Worktree, is_within, path_prefixes
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 _MISSING_DEPENDENCY_ERROR = "missing in charts/ directory"
 """Part of helm's error message if `helm dependency build` has not been run. Argo CD and Flux run it themselves."""

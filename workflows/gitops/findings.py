@@ -3,9 +3,9 @@
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
+from guards.shared.located import SourceLocation
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation
 
 
 class Severity(StrEnum):

@@ -13,13 +13,13 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import Any
 
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.limits import HELM_CHART_KEYS
 from workflows.gitops.objects import Object
 from workflows.gitops.repository.files import paths_below
 from workflows.gitops.tree import Tree, name_of
-from workflows.yamls.located import YamlNode
 
 _VALUES_SUFFIXES = (".yaml", ".yml", ".json")
 _PATH_PREFIX = re.compile(r"^(\$[\w-]+/|\.{0,2}/)+")

@@ -18,9 +18,9 @@ from guards.kube.access import (
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
+from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
-from workflows.yamls.located import SourceLocation, YamlNode
 
 K = TypeVar("K")
 T = TypeVar("T")

@@ -22,6 +22,7 @@ from itertools import chain
 from operator import attrgetter
 
 from guards.judge.findings import RuleFinding
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.argo_cds import ArgoCdInstances
 from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.charts import Charts
@@ -30,7 +31,6 @@ from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object, group_pairs, objects_in
 from workflows.gitops.repository.config_files import ClusterEntry, find_cluster_entries
 from workflows.gitops.repository.documents import DocumentCache
-from workflows.yamls.located import YamlNode
 
 BUILD_OPTIONS_KEY = "kustomize.buildOptions"
 CLUSTERCTL_VARIABLE = "${"

@@ -14,11 +14,11 @@ import typer
 from guards import __version__
 from guards.exits import Exit
 from guards.kube.access import INFRA_GROUP, infrastructure_kind
+from guards.shared.naming import ARGO_NAMESPACE
 from workflows.terminal.confirm import is_interactive
 from workflows.terminal.console import handle_command_errors, print_message, print_warnings
 from workflows.terminal.notes import merge_notes
 from workflows.terminal.options import (
-    ARGO_NAMESPACE,
     DEFAULT_SITE_FILE,
     ContextOption,
     KubeconfigOption,

@@ -24,13 +24,14 @@ from guards.parameters import format_parameters
 from guards.runner.follower import UnfinishedResult
 from guards.shared.messages.cli_hints import reword_for_python_api
 from guards.shared.messages.text import short_repr
+from guards.shared.naming import ARGO_NAMESPACE
 from workflows.connect.connection import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission import workflow
 from workflows.submission.backend import ArgoBackend, select_argo_server
 from workflows.terminal.problem import CommandError
-from workflows.terminal.target import ARGO_NAMESPACE, ErrorHints, Target, build_target, parse_run_parameters
+from workflows.terminal.target import ErrorHints, Target, build_target, parse_run_parameters
 
 if TYPE_CHECKING:
     from hera.workflows import WorkflowsService

@@ -14,9 +14,9 @@ from guards.core.rollout.rules.outlook import scope_for_next_run, scopes_with_wo
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.naming import ARGO_NAMESPACE
 from workflows.live.insight import cluster_command
 from workflows.live.situation import Situation
-from workflows.terminal.options import ARGO_NAMESPACE
 
 
 def cli_command(verb: str, situation: Situation, *flags: str) -> str:

@@ -9,7 +9,7 @@ from guards.parameters import USER_PARAMETER_SPECS
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
     from workflows.live.polling import SituationReader
-    from workflows.terminal.options import Target
+    from workflows.terminal.target import Target
 
 RUN_ONLY_PARAMETERS = tuple(
     spec.name for spec in USER_PARAMETER_SPECS if spec.name not in ("clusterName", "clusterNamespace")

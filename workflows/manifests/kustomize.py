@@ -6,11 +6,11 @@ No generated kustomization sets `namespace:`, because that would move the Roles 
 import re
 from collections.abc import Collection
 
+from guards.shared.yaml_reading import parse_documents
 from workflows.manifests.argo import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
 from workflows.site.storage_levels import cluster_storage_entries
-from workflows.yamls.reading import parse_documents
 
 CONFIGURATION_FILE = "capi-rollout-kustomizeconfig.yaml"
 SECRET_GENERATOR_FILE = "capi-rollout-secret-generator.yaml"  # noqa: S105 - a file name

@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
-from guards.core.model import Pool, Ready, Snapshot
+from guards.core.model import Pool, Snapshot
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
 from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
 from guards.kube.capi.control_planes.registry import pool_kind
@@ -24,6 +24,7 @@ from guards.kube.fields import get_annotation, get_dict, get_list, get_owner, ge
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
+from guards.shared.values import Ready
 from workflows.live.edit import update_with_retry
 from workflows.terminal.person import whoami
 

@@ -116,9 +116,9 @@ def _needs_git_error(flag: str, example: str) -> CommandError:
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
+    from guards.shared.yaml_reading import YamlLimitExceeded
     from workflows.gitops.range_analysis import BadSettings, CommitUnavailable, NoPoolsError, analyze_git_range
     from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.yamls.reading import YamlLimitExceeded
 
     try:
         with limit_resources(VERIFY_TIMEOUT_SECONDS):

@@ -24,6 +24,7 @@ from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks, encode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.parameter_specs import CanaryText, HooksText
+from guards.shared.yaml_reading import InvalidYaml
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
@@ -35,7 +36,6 @@ from workflows.site.sections.run_values import ParameterText, validate_parameter
 from workflows.yamls.input_files import InputLimitExceeded, parse, read_text
 from workflows.yamls.mistakes import format_validation_errors
 from workflows.yamls.plain import dump
-from workflows.yamls.reading import InvalidYaml
 
 DEFAULT_POOL_SIZE = 3  # assumed for a pool of unknown size
 

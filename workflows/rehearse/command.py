@@ -26,9 +26,9 @@ from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
 from workflows.rehearse.choices import REMEDIATION_HEADING, fault_names, print_scenarios, scenario_names
 from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_warnings
-from workflows.terminal.options import ClusterOptions, parameter_flags, parse_run_parameters
+from workflows.terminal.options import ClusterOptions, parameter_flags
 from workflows.terminal.problem import CommandError
-from workflows.terminal.target import passed_flags, unused_flag_warnings
+from workflows.terminal.target import parse_run_parameters, passed_flags, unused_flag_warnings
 
 EXAMPLES = """\b
 examples:

@@ -46,8 +46,9 @@ from workflows.rehearse.own import EXAMPLE_CLUSTER, Settings, commit_play
 from workflows.rehearse.play import PreparedRun
 from workflows.site import Site
 from workflows.terminal.console import print_message
-from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, Target, load_site
+from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, load_site
 from workflows.terminal.problem import CommandError
+from workflows.terminal.target import Target
 
 _MANY_MACHINES = 100
 """Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""

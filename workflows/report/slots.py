@@ -35,7 +35,8 @@ from guards.core.history import (
     ReplacementChanged,
     StepStarted,
 )
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
+from guards.shared.values import Ready
 from workflows.report.record import Slot, Span
 
 _VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)

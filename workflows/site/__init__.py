@@ -6,7 +6,8 @@ file nor the run parameters. It reads the RolloutPermit, which gets its settings
 The modules `*_levels` combine what the top level, a cluster and a pool say about checks, hooks and storage.
 """
 
-from workflows.site.model import Site, SiteError, SiteFile, load, schema
+from workflows.site.config_file import SiteError
+from workflows.site.model import Site, SiteFile, load, schema
 from workflows.site.sections.clusters import RESERVED_OVERLAYS, Cluster, Infrastructure
 from workflows.site.sections.hooks import Hook
 from workflows.site.sections.installation import Argo, EventBus, Events, Image, JetStream, Notification, Remediation

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import InvalidYaml
 from workflows.yamls.input_files import InputLimitExceeded, ReadFile, parse
-from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.mistakes import Mistake
-from workflows.yamls.reading import InvalidYaml
 
 
 class SiteError(Exception):

@@ -30,8 +30,7 @@ from workflows.site.cluster_parameters import (
     derive_site_parameters,
     explicit_parameters,
 )
-from workflows.site.config_file import SiteError as SiteError
-from workflows.site.config_file import format_errors, located_error, read_document
+from workflows.site.config_file import SiteError, format_errors, located_error, read_document
 from workflows.site.hook_levels import hooks_parameter, merge_phase_hooks, require_valid_hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.migrations import describe_migrations

@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from guards.judge.talos.patches import find_patch_faults
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import InvalidYaml
 from workflows.yamls import plain as yamls
 from workflows.yamls.input_files import BOM, InputLimitExceeded, ReadFile, parse
-from workflows.yamls.located import SourceLocation, YamlNode
 from workflows.yamls.mistakes import Mistake
-from workflows.yamls.reading import InvalidYaml
 
 KEEP_BOM_KEY = "keepBom"
 """The key beside `file` that keeps the file's byte order mark (BOM) in the patch, as earlier releases did."""

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from guards.shared.located import YamlNode
 from workflows.site.patches import PatchReader, PatchSource, PatchSources
 from workflows.yamls.input_files import ReadFile, read_text
-from workflows.yamls.located import YamlNode
 from workflows.yamls.mistakes import Mistake
 
 _EVERY_ITEM = "*"  # in a path, stands for every item of a list

@@ -23,10 +23,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.parameter_specs import ParameterSpec
 from workflows.terminal.console import print_message
 from workflows.terminal.problem import CommandError
-from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
-from workflows.terminal.target import Target as Target
-from workflows.terminal.target import build_target, split_cluster_argument
-from workflows.terminal.target import parse_run_parameters as parse_run_parameters
+from workflows.terminal.target import Target, build_target, split_cluster_argument
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from workflows.yamls.reading import YamlLimitExceeded
+from guards.shared.yaml_reading import YamlLimitExceeded
 
 VERIFY_TIMEOUT_SECONDS = 300
 MEMORY_LIMIT_MIB = 2048

@@ -12,8 +12,7 @@ from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.parameters import USER_PARAMETER_SPECS, Parameters, Scope
 from guards.shared.messages.text import did_you_mean
-from guards.shared.naming import ARGO_NAMESPACE as ARGO_NAMESPACE
-from guards.shared.naming import RUN_DEADLINE
+from guards.shared.naming import ARGO_NAMESPACE, RUN_DEADLINE
 from workflows.terminal.problem import CommandError
 
 if TYPE_CHECKING:

@@ -51,9 +51,9 @@ def verify(
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
+    from guards.shared.yaml_reading import YamlLimitExceeded
     from workflows.gitops.verification import BadSettings, VerifyOptions, verify_folder
     from workflows.terminal.resource_limits import VERIFY_TIMEOUT_SECONDS, limit_resources
-    from workflows.yamls.reading import YamlLimitExceeded
 
     folder, selected_files = _folder_and_files(paths)
     try:

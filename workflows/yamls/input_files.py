@@ -5,10 +5,9 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from guards.shared.files import MIB as MIB
-from guards.shared.files import read_limited
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
+from guards.shared.files import MIB, read_limited
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 _MAX_BYTES = 4 * MIB
 """The maximum size of an input file, and of its text after aliases are expanded."""

@@ -6,8 +6,8 @@ from typing import Any, NamedTuple, get_args, get_origin
 
 from pydantic import BaseModel, ValidationError
 
+from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.messages.text import did_you_mean
-from workflows.yamls.located import SourceLocation, YamlNode
 
 Keys = Sequence[str | int]
 Section = tuple[str, ...]

@@ -19,12 +19,13 @@ from guards.core.gate.machines.order import count_deleted_first, exclude_deletin
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.versions import revert_limit
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
+from guards.shared.values import Ready
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,7 +37,7 @@ from guards.core.gate.replacements.checks import checks_for_pools, is_failing_ch
 from guards.core.gate.replacements.hooks import configured_hooks, find_successor
 from guards.core.gate.replacements.records import completion_waits, open_replacements, retried_records
 from guards.core.gate.replacements.running_hooks import is_in_hook_stage
-from guards.core.model import Machine, MachineSet, Pool, Ready
+from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
@@ -47,6 +47,7 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.preconditions import PER_MACHINE_RULES
 from guards.shared.storage import Disks, parse_storage
+from guards.shared.values import Ready
 
 NO_FAILING_CHECK = "no-failing-check"
 """The key of a finding that asks for a new run while no successor fails a check. `explain` reads it later."""

@@ -8,13 +8,14 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.model import Machine, Pool, Reference
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
+from guards.shared.values import Reference
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 
 DOCTOR_COMMAND = "capi-rollout doctor"

@@ -32,7 +32,7 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.roster import find_record_pool, is_departing
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.observations import Progress
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, find_unavailable_machines
@@ -40,6 +40,7 @@ from guards.core.replacements import Cause, Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.values import Ready
 
 _MAX_TRACKED_HOSTS = 20
 """The most hosts without a Machine that the Lease keeps. Hosts that nobody wipes would otherwise pile up."""

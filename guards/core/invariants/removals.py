@@ -13,9 +13,10 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import NamedTuple
 
-from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
+from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.parameters import Scope
+from guards.shared.values import Ready
 
 _EQUAL_PRIORITY_AGE = timedelta(days=380)
 """The age from which Cluster API's deletion priorities are equal, because they approach a limit."""

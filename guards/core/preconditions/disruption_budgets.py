@@ -10,10 +10,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import combinations
 
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.shared.labels import Selector
 from guards.shared.messages.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
+from guards.shared.values import Ready
 
 _FINISHED_PHASES = ("Succeeded", "Failed")
 DRAIN_LABEL = "cluster.x-k8s.io/drain"

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 
 from guards.core.evidence import FailedQuery, TalosAnswer, TalosAnswers, TalosTarget
 from guards.core.lease_state import LeaseState, find_budgeted_remediations, find_unconfirmed_remediation
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll, is_state_unknown, timestamp_age
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step
 from guards.core.remediation.objections import (
@@ -26,6 +26,7 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
+from guards.shared.values import Ready
 
 _MAX_ACTIONS_IN_MESSAGE = 3
 

@@ -12,10 +12,11 @@ from datetime import datetime, timedelta
 
 from guards.core.evidence import EtcdView, TalosAnswer, TalosAnswers, is_same_host
 from guards.core.lease_state import Action, ActionState, LeaseState
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder
 from guards.parameters import BudgetScope, Remediate, Scope
+from guards.shared.values import Ready
 
 _MAX_EVIDENCE_AGE = timedelta(seconds=10)
 """How old the snapshot and the Talos responses may be when a reboot or delete is sent."""

@@ -33,7 +33,6 @@ from guards.core.gate.replacements.baselines import revert_commit_remedy
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.lease_state import LeaseState
-from guards.core.model import Ready
 from guards.core.poll import Poll, find_unavailable_machines, is_recently_created, timestamp_age
 from guards.core.request_record import (
     ENDED_TOPIC,
@@ -63,6 +62,7 @@ from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
+from guards.shared.values import Ready
 
 _UNREACHABLE_CAUSE = "unreachable"
 _MAX_MACHINE_CAUSES = 20

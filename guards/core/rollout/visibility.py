@@ -8,7 +8,6 @@ from guards.core.gate.commands import inspect_cluster_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import spec_applied_at
 from guards.core.gate.machines.roster import is_departing
-from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.rollout.messages.remarks import COMPARE_CLOCKS
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, is_clock_unstable_too_long
@@ -17,6 +16,7 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy
+from guards.shared.values import Ready
 
 _MIN_FAULT_TOLERANT_MEMBERS = 3  # the smallest etcd cluster that keeps its quorum when a member fails
 

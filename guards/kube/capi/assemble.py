@@ -16,7 +16,7 @@ from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Ready, Snapshot, Topology
+from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Snapshot, Topology
 from guards.kube.capi import machine_sets, topology
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
@@ -28,7 +28,7 @@ from guards.kube.capi.machines import ParsedMachine
 from guards.kube.capi.rows import ParsedPool
 from guards.kube.capi.templates import describe_revert_values, template_fingerprint
 from guards.parameters import Role, Scope
-from guards.shared.values import Reference
+from guards.shared.values import Ready, Reference
 
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))  # ParsedMachine and Machine both inherit them
 _UNKNOWN_HEALTH = MachineHealth()  # of a Machine that has no conditions

@@ -1,6 +1,6 @@
 """Parse a Cluster object of either API version, v1beta1 or v1beta2. An invalid field raises Malformed."""
 
-from guards.core.model import ClusterFacts, Ready
+from guards.core.model import ClusterFacts
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, flatten_message, get_condition
 from guards.kube.capi.rows import has_paused_annotation, status_path
 from guards.kube.capi.templates import parse_reference
@@ -17,6 +17,7 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.shared.naming import KEY_PREFIX
+from guards.shared.values import Ready
 
 
 def parse_cluster(cluster: Object, version: str) -> ClusterFacts:

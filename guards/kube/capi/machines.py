@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 
 from guards.core.evidence import is_ip
-from guards.core.model import MachineFacts, Ready
+from guards.core.model import MachineFacts
 from guards.kube.capi import machine_health
 from guards.kube.capi.conditions import (
     CONDITIONS_PATH,
@@ -59,7 +59,7 @@ from guards.kube.fields import (
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope, required_condition_types
 from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, ETCD_LEAVING, PAUSED_ANNOTATION, SKIP_REMEDIATION
-from guards.shared.values import Reference
+from guards.shared.values import Ready, Reference
 
 _FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 """How long Cluster API may take to set a new Machine's initial conditions.

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.core.model import ClusterFacts, Ready, Snapshot
+from guards.core.model import ClusterFacts, Snapshot
 from guards.core.readings import CheckReading
 from guards.core.rollout.rules.exemptions import with_exemptions
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, MACHINE_SET, Kind
@@ -37,6 +37,7 @@ from guards.shared.check_specs import Check
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.values import Ready
 
 FULL_RELIST_INTERVAL = timedelta(minutes=5)
 _ALWAYS_READ_KINDS = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)

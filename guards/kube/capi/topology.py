@@ -9,10 +9,11 @@ Source: exp/topology/desiredstate in Cluster API.
 
 from collections.abc import Iterator
 
-from guards.core.model import Ready, Topology
+from guards.core.model import Topology
 from guards.kube.capi.conditions import CONDITIONS_PATH, LEGACY_CONDITIONS_PATH, flatten_message, get_condition
 from guards.kube.fields import get_annotation, get_dict, get_int, get_label, get_list, get_str, get_str_dict
 from guards.kube.ports import Object
+from guards.shared.values import Ready
 
 _PREFIX = "topology.cluster.x-k8s.io/"
 _UPGRADE_STEP = "topology.internal.cluster.x-k8s.io/upgrade-step"

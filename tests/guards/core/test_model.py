@@ -1,7 +1,7 @@
 """Tests of how object references and truncated lists are formatted in messages."""
 
-from guards.core.model import Reference
 from guards.core.wording import join_truncated
+from guards.shared.values import Reference
 
 
 def test_object_reference_is_formatted_as_kind_and_name_or_as_absent_if_empty() -> None:

@@ -6,12 +6,11 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import Ready
 from guards.kube import fields
 from guards.kube.capi.conditions import MISSING_CONDITION, Condition, get_condition
 from guards.kube.capi.templates import describe_mismatch, parse_reference
 from guards.kube.errors import Malformed
-from guards.shared.values import Reference
+from guards.shared.values import Ready, Reference
 
 Reader = Callable[..., Any]
 MACHINE = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.preconditions.disruption_budgets import DRAIN_LABEL, find_drain_obstacles, namespaces_to_inspect
 from guards.kube.ports import Object
@@ -17,6 +17,7 @@ from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe
 from guards.probes.context import ProbeContext, ProbeTools
 from guards.shared.messages.sentences import format_with_remedies
+from guards.shared.values import Ready
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KUBECONFIGS, TOKEN, Source
 from tests.support.core.builders import deleting, machine, old, parameters, pool, snapshot

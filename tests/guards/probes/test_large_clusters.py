@@ -8,10 +8,10 @@ import pytest
 from guards.checks.outcome import CHECK_LIMITS
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import are_preconditions_current
-from guards.core.model import Ready
 from guards.kube.api.reader import Pager
 from guards.kube.api.transport import ConnectionFailed, Response
 from guards.kube.errors import Forbidden
+from guards.shared.values import Ready
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
 from guards.storage.volumes import MAX_NAMESPACE_REQUESTS, list_pods_in
 from tests.guards.probes.test_volumes import BOTH, held, probed, prober

@@ -10,7 +10,7 @@ from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import permits_to_grant
 from guards.core.gate.transitions import grant_permits, time_until_next_deadline
 from guards.core.lease_state import LeaseState
-from guards.core.model import Machine, MachineSet, Ready
+from guards.core.model import Machine, MachineSet
 from guards.core.permits import Gate, Override, Permit
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
@@ -18,6 +18,7 @@ from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.runner import attention, gatekeeper, own_workflow, permit_writer
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot
 from tests.support.core.updates import updated, updating
 

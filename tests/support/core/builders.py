@@ -4,9 +4,10 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
-from guards.core.model import ClusterFacts, Machine, Pool, Ready, Reference, Snapshot, Strategy
+from guards.core.model import ClusterFacts, Machine, Pool, Snapshot, Strategy
 from guards.core.observations import Downtime
 from guards.parameters import Parameters, Scope
+from guards.shared.values import Ready, Reference
 
 CP, WORKERS = Scope.CONTROL_PLANE, Scope.WORKERS
 NOON = datetime(2026, 1, 1, 12, 0, tzinfo=UTC)

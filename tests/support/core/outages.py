@@ -5,12 +5,13 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.checkpoint import extract_persisted_state, restore_run_state
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.parameters import Parameters, Scope
+from guards.shared.values import Ready
 from tests.support.core.builders import CLUSTER, CP, after, machine, old, parameters, snapshot
 
 NAMES = ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")

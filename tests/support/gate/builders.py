@@ -8,13 +8,14 @@ from typing import Any
 
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import group_machines_by_pool
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE, Gate, Permit
 from guards.core.poll import Poll
 from guards.core.readings import CheckReading
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.run_state import RunState
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

@@ -9,11 +9,12 @@ from datetime import timedelta
 
 from guards.core.gate.machines.roster import group_machines_by_pool
 from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
-from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
+from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.run_state import RunState
+from guards.shared.values import Ready
 from tests.support.core import builders
 from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after
 

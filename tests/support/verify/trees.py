@@ -6,6 +6,7 @@ from pathlib import Path
 
 import yaml
 
+from guards.shared.located import SourceLocation
 from tests.support.verify.layout import FOLDER
 from workflows.gitops.findings import RULES, VerifyFinding
 from workflows.gitops.kustomize.build import Build
@@ -16,7 +17,6 @@ from workflows.gitops.repository.files import Worktree
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, Rule
 from workflows.gitops.tree import Tree
 from workflows.gitops.verification import VerifyOptions, VerifyReport, verify_folder
-from workflows.yamls.located import SourceLocation
 
 Said = set[tuple[str, str]]
 """A set of findings as (rule, level) pairs."""

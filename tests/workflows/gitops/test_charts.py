@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import SourceLocation, YamlNode
 from tests.support.verify.trees import written
 from workflows.gitops import charts
 from workflows.gitops.charts import ChartRelease, Charts
@@ -15,7 +16,6 @@ from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.kustomize.build import Build
 from workflows.terminal.options import find_helm
 from workflows.terminal.problem import CommandError
-from workflows.yamls.located import SourceLocation, YamlNode
 
 AT = YamlNode({}, SourceLocation("apps/lab.yaml", 7))
 RELEASE = ChartRelease("lab", "", (), AT)

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
+from guards.shared.located import SourceLocation, to_node
+from guards.shared.yaml_reading import parse_documents
 from workflows.gitops.objects import Object, may_be_same_namespace, objects_in
-from workflows.yamls.located import SourceLocation, to_node
-from workflows.yamls.reading import parse_documents
 
 TEXT = """\
 apiVersion: cluster.x-k8s.io/v1beta2

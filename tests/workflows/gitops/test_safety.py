@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, report, said, texts, written
 from workflows.cli import app
 from workflows.gitops.findings import VerifyFinding
 from workflows.terminal import shell
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: s}\nstringData: {a: hunter2}\n"
 PRIVATE = "apiVersion: v1\nkind: Secret\nmetadata: {name: private}\nstringData: {a: b}\n"

@@ -6,6 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import SourceLocation
+from guards.shared.located import to_node as node
+from guards.shared.yaml_reading import parse_documents
 from tests.support.verify.trees import application, flux, written
 from workflows.gitops.appliers.argo_cds import find_setting_nodes
 from workflows.gitops.appliers.model import Applier, Engine
@@ -16,9 +19,6 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import Worktree
 from workflows.gitops.tree import Tree, folders_above
-from workflows.yamls.located import SourceLocation
-from workflows.yamls.located import to_node as node
-from workflows.yamls.reading import parse_documents
 
 
 def pool(name: str) -> str:

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import SourceLocation
+from guards.shared.located import to_node as node
 from tests.support.verify.trees import loaded
 from tests.workflows.gitops.appliers.test_generators import POOL, THING
 from workflows.gitops.appliers.model import Applier, Engine
 from workflows.gitops.objects import Object
-from workflows.yamls.located import SourceLocation
-from workflows.yamls.located import to_node as node
 
 OTHER = POOL.replace("name: x", "name: y")
 TREES: dict[str, tuple[dict[str, str], dict[str, str]]] = {

@@ -5,12 +5,13 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import LeaseState, ReplacementDurations
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.replacements import MAX_STORED_POOLS, measure_pace, updated_paces
 from guards.core.run_state import RunState
 from guards.kube.lease.annotations import PACE_KEY, encode_lease_state, parse_lease_state
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CP,
     LONG_AGO,

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.permits import Gate, Override
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
@@ -14,6 +14,7 @@ from guards.core.run_state import RunState
 from guards.kube.access import MACHINE_SET, Kind
 from guards.kube.errors import Forbidden
 from guards.kube.ports import Object
+from guards.shared.values import Ready
 from tests.support.core.builders import CLUSTER, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.status.world import Person, reader, world
 from workflows.pause.armed import find_pools_to_pause, make_auto_pause_callback

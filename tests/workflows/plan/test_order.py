@@ -5,7 +5,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.machines.order import outdated_in_deletion_order
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
+from guards.shared.values import Ready
 from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS
 from tests.support.core.builders import CP, LONG_AGO, deleting, down, old, pool, snapshot
 from tests.support.core.builders import WORKERS as WORKER_SCOPE

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
+from guards.shared.yaml_reading import parse_documents
 from workflows.site.shorthand import expand_shorthands
 from workflows.yamls.mistakes import Mistake
-from workflows.yamls.reading import parse_documents
 
 TIME = {"machine": {"time": {"disabled": True}}}
 INSTALL = {"machine": {"install": {"disk": "/dev/sda"}}}

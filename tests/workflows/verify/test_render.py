@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from guards.shared.located import SourceLocation
 from workflows.gitops.findings import RULES, Severity, VerifyFinding, make_error, make_warning
 from workflows.gitops.verification import VerifyReport
 from workflows.verify.form import ReportFormat
 from workflows.verify.render import SARIF_SCHEMA, format_summary, render_report
-from workflows.yamls.located import SourceLocation
 
 WRONG = make_error(
     "lock",

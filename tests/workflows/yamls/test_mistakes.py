@@ -5,9 +5,9 @@ from typing import Annotated
 import pytest
 from pydantic import Field, ValidationError, field_validator
 
+from guards.shared.yaml_reading import parse_documents
 from workflows.site.sections.forms import DNS_LABEL, PATTERN_DESCRIPTIONS, ConfigSection, Name
 from workflows.yamls.mistakes import format_validation_errors
-from workflows.yamls.reading import parse_documents
 
 
 class Pool(ConfigSection):

@@ -23,6 +23,7 @@ from dataclasses import replace
 from functools import cache, partial
 
 from guards.core.wording import join_truncated
+from guards.shared.located import SourceLocation
 from workflows.gitops.accounting import appliers, topology
 from workflows.gitops.accounting.appliers import find_manifest_doubts, unrendered_paths
 from workflows.gitops.accounting.charts import ChartClassifier
@@ -48,7 +49,6 @@ from workflows.gitops.accounting.steering import IMAGE_AUTOMATION_GROUP
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.objects import Object
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
-from workflows.yamls.located import SourceLocation
 
 AccountingEntry = FileClassification | ObjectDiff | Doubt | VerifyFinding
 

@@ -13,6 +13,7 @@ import os
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.accounting.fields import plain_value_at, walk_leaves
 from workflows.gitops.accounting.kustomize_features import find_rewritten_objects, read_kustomizations
 from workflows.gitops.accounting.model import BlindSpot, GitRange, Paths
@@ -24,7 +25,6 @@ from workflows.gitops.kustomize.build import Build
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree
 from workflows.yamls.ambiguous import find_ambiguous_change
-from workflows.yamls.located import SourceLocation, YamlNode
 
 
 class _BuildFailure(NamedTuple):

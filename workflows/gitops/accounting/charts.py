@@ -24,6 +24,7 @@ import re
 from collections.abc import Iterator
 from functools import cached_property
 
+from guards.shared.located import YamlNode
 from workflows.gitops.accounting.fields import walk_leaves
 from workflows.gitops.accounting.kinds import MACHINE_KEYWORDS, PROVIDER_NAMESPACES, Role, classify_resource, is_add_on
 from workflows.gitops.accounting.kustomize_features import read_kustomizations
@@ -37,7 +38,6 @@ from workflows.gitops.repository.config_files import find_cluster_entries
 from workflows.gitops.repository.files import paths_below
 from workflows.gitops.tree import APPLIER_KIND_PATTERN, AppliedObject, Tree, name_of
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.yamls.located import YamlNode
 
 _MACHINE_HINTS_IN_CONTENT = re.compile(
     # Names of providers and of host management

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.accounting.fields import has_same_content, plain_value_at, walk_leaves
 from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange
 from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, list_references
@@ -22,7 +23,6 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.config_files import CONFIG_FILE, export_command, is_generated
 from workflows.gitops.rules.config_file import find_load_problems
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import SourceLocation, YamlNode
 
 
 def classify_config_files(git_range: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import TypeVar
 
+from guards.shared.located import YamlNode
 from workflows.gitops.accounting.builds import find_variable_uses
 from workflows.gitops.accounting.fields import diff_leaves, has_same_content, walk_leaves
 from workflows.gitops.accounting.kinds import Role, classify_resource
@@ -21,7 +22,6 @@ from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.kustomize.generators import HASH_SUFFIX
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree, may_have_unread_appliers
-from workflows.yamls.located import YamlNode
 
 T = TypeVar("T")
 

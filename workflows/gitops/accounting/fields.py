@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Any
 
+from guards.shared.located import YamlNode
 from workflows.gitops.accounting.kinds import MACHINE_DOMAINS, is_in_domains
 from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
 
 _DIRECTIVE_DOMAINS = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
 """The domains of the labels and annotations on which a controller of machines, or an applier, may act."""

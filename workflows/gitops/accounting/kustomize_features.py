@@ -9,6 +9,7 @@ be the cause. The other unsupported keys, such as `images`, matter only if the s
 import os
 from collections.abc import Iterator
 
+from guards.shared.located import YamlNode
 from workflows.gitops.accounting.fields import walk_leaves
 from workflows.gitops.accounting.model import BlindSpot, GitRange
 from workflows.gitops.accounting.readers import ApplierChange
@@ -18,7 +19,6 @@ from workflows.gitops.kustomize.limits import UNSUPPORTED_KEYS, may_rewrite
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.yamls.located import YamlNode
 
 _SUPPORTED_KEYS = {
     "apiVersion",

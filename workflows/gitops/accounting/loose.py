@@ -9,6 +9,7 @@ import os
 from collections.abc import Callable, Iterator, Mapping
 from fnmatch import fnmatchcase
 
+from guards.shared.located import SourceLocation
 from workflows.gitops.accounting.differences import diff_raw_objects
 from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange, ObjectDiff
 from workflows.gitops.accounting.programs import is_script_or_ci_file, strip_action_versions
@@ -17,7 +18,6 @@ from workflows.gitops.appliers.model import Applier, Engine
 from workflows.gitops.repository import settings
 from workflows.gitops.repository.files import JSON_SUFFIX, YAML_SUFFIXES, UnreadableFile, is_within
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import SourceLocation
 
 _DOCUMENTATION_FILES = (
     *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),

@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree
-from workflows.yamls.located import SourceLocation
 
 Paths = frozenset[str]
 TreeApplier = tuple[Tree, Applier]  # an applier in the tree of one commit

@@ -24,6 +24,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.accounting.fields import has_same_content
 from workflows.gitops.accounting.model import GitRange, Paths, TreeApplier
 from workflows.gitops.appliers.model import Applier
@@ -33,7 +34,6 @@ from workflows.gitops.objects import APPLIER_KINDS, Object, group_pairs, objects
 from workflows.gitops.repository.files import path_prefixes, paths_below
 from workflows.gitops.tree import Tree
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.yamls.located import SourceLocation, YamlNode
 
 _KEYS_WITH_UNRECORDED_FILES = ("replacements", "transformers", "validators", "generators")
 """The kustomization keys whose files a build does not record, because it does not follow them."""

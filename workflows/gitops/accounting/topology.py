@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.kube.access import CLUSTER
+from guards.shared.located import YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.accounting import fields
 from workflows.gitops.accounting.fields import plain_value_at
@@ -29,7 +30,6 @@ from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.parallel import TopologyCluster
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import YamlNode
 
 _IN_PLACE_FIELDS = (
     "metadata",

@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator
 
 from guards.core.wording import join_truncated
+from guards.shared.located import SourceLocation
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.clusters.comparison import git_diff_command
 from workflows.gitops.findings import VerifyFinding, make_warning
 from workflows.gitops.objects import group_pairs
 from workflows.gitops.rules.pruned import has_machines
-from workflows.yamls.located import SourceLocation
 
 
 def doubts_to_warnings(doubts: Iterable[Doubt], base_revision: str) -> Iterator[VerifyFinding]:

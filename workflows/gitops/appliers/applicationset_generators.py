@@ -21,9 +21,9 @@ from functools import partial
 from typing import Any
 
 from guards.shared.labels import SELECTOR_OPERATORS, meets_expression
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.appliers.context import RenderContext
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import YamlLimitExceeded
 
 MAX_APPLICATIONS = 5_000  # from one ApplicationSet; more raise YamlLimitExceeded
 

@@ -21,6 +21,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.appliers.applicationset_generators import (
     PLACEHOLDER_PATTERN,
     TemplateValues,
@@ -35,7 +36,6 @@ from workflows.gitops.appliers.pruning import CASCADE_FINALIZER
 from workflows.gitops.findings import make_error
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation, YamlNode
 
 KeyPath = tuple[str | int, ...]
 _RENDER_OPTION_KEYS = ("kustomize", "directory", "plugin", "helm")

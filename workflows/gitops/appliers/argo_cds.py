@@ -21,10 +21,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import PurePath
 
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
-from workflows.yamls.located import YamlNode
 
 
 class RepoLocation:

@@ -24,6 +24,8 @@ from math import prod
 from typing import NamedTuple
 
 from guards.core.wording import join_truncated
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.appliers.context import DEFAULT_REVISIONS, RenderContext
 from workflows.gitops.appliers.model import Applier, Engine, ExternalSource
 from workflows.gitops.charts import ChartRelease, serialize_values
@@ -35,8 +37,6 @@ from workflows.gitops.objects import Object
 from workflows.gitops.repository.files import paths_below
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.terminal import shell
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import YamlLimitExceeded
 
 _IN_CLUSTER_DESTINATIONS = ("https://kubernetes.default.svc", "in-cluster")
 """Destinations that mean the cluster in which Argo CD runs. An empty destination means the same."""

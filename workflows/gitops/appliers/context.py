@@ -16,6 +16,7 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.appliers.model import ExternalSource
 from workflows.gitops.appliers.places import RepoPaths, normalize_repo_url
 from workflows.gitops.charts import Charts
@@ -25,7 +26,6 @@ from workflows.gitops.kustomize.builder import KustomizeBuilder
 from workflows.gitops.objects import ANY_NAMESPACE, FLUX_SOURCE_GROUP, Object, group_pairs
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import JSONNET_SUFFIX, path_prefixes
-from workflows.yamls.located import SourceLocation, YamlNode
 
 DEFAULT_REVISIONS = ("", "HEAD", "main", "master")
 """The git revisions of a source that are assumed to mean the checkout being verified, now or once it is merged."""

@@ -27,14 +27,14 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation
+from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.appliers import applicationsets, argocd, flux, helm_releases
 from workflows.gitops.appliers.context import RenderContext
 from workflows.gitops.appliers.flux import is_kustomization
 from workflows.gitops.appliers.management_clusters import RootApplier, assign_management_clusters
 from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.objects import APPLIER_KINDS, Object
-from workflows.yamls.located import SourceLocation
-from workflows.yamls.reading import YamlLimitExceeded
 
 _MANAGEMENT_CLUSTER = ""  # the empty chain of destinations, which identifies the cluster on which a walk starts
 

@@ -23,6 +23,7 @@ from typing import NamedTuple
 from pathspec import PathSpec, Pattern, lookup_pattern
 
 from guards.core.wording import join_truncated
+from guards.shared.located import YamlNode, to_node
 from workflows.gitops.appliers.context import FLUX_BOOTSTRAP_SOURCE, RenderContext
 from workflows.gitops.appliers.model import Applier, Engine, ExternalSource
 from workflows.gitops.appliers.places import normalize_repo_url
@@ -34,7 +35,6 @@ from workflows.gitops.objects import FLUX_KUSTOMIZE_GROUP, Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import YAML_SUFFIXES, path_prefixes
 from workflows.terminal import shell
-from workflows.yamls.located import YamlNode, to_node
 
 _KUSTOMIZE_KEYS = {
     "targetNamespace": "namespace",

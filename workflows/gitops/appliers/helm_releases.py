@@ -7,6 +7,7 @@ that `verify` cannot read, such as those in a Secret, are recorded as an `Extern
 `siblings` are the objects that are deployed alongside the HelmRelease. They are searched for its ConfigMaps.
 """
 
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.context import RenderContext
 from workflows.gitops.appliers.flux import SourceRef, kubeconfig_name
 from workflows.gitops.appliers.model import Applier, Engine, ExternalSource
@@ -14,7 +15,6 @@ from workflows.gitops.charts import ChartRelease, serialize_values
 from workflows.gitops.findings import build_and_verify_command
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
-from workflows.yamls.located import YamlNode
 
 
 def render_helm_release(manifest: Object, siblings: list[Object], context: RenderContext) -> Applier:

@@ -6,10 +6,10 @@ from functools import cached_property
 from itertools import chain
 
 from guards.judge.successor import VARIABLE_PATTERN
+from guards.shared.located import YamlNode
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.objects import Object, ObjectKey
-from workflows.yamls.located import YamlNode
 
 
 class Engine(StrEnum):

@@ -20,9 +20,9 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import parse_plain_scalar
 from workflows.gitops.objects import Object, ObjectKey
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import parse_plain_scalar
 
 _ARGUMENT = r"(?:[^$}]|\$(?!\{))"
 """Matches one character of an operator's argument: anything but the closing `}` or the start of a nested variable."""

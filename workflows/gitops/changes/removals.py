@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from guards.shared.located import YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
@@ -31,7 +32,6 @@ from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pruned
 from workflows.gitops.rules.teardown import find_teardowns
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import YamlNode
 
 _DEFAULT_REPLICAS = 1  # Cluster API's default for a pool without an autoscaler
 _MAX_COUNT_DIGITS = 9  # every number of this length fits into `replicas`, which is a 32-bit integer

@@ -3,11 +3,11 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from guards.shared.located import SourceLocation
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, ObjectChange, Tree
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation
 
 
 def git_diff_command(since: str, place: SourceLocation) -> str:

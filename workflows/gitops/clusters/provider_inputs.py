@@ -12,11 +12,11 @@ from guards.judge.talos.releases import find_provider_releases
 from guards.kube.access import SIDERO_GROUP, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.control_planes.talos import TALOS
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import YamlNode
 
 _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
 

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER
+from guards.shared.located import SourceLocation
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.objects import CLUSTER_CLASS, Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, Tree
-from workflows.yamls.located import SourceLocation
 
 TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 BOOTSTRAP_REF_PATH = (*TEMPLATE_SPEC_PATH, "bootstrap", "configRef")

@@ -22,6 +22,7 @@ from guards.judge.successor import Capabilities, ConfigObject, Successor
 from guards.judge.talos.releases import find_provider_talos
 from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_DEPLOYMENT, SIDERO_GROUP
 from guards.kube.capi.rows import parse_skipped_checks
+from guards.shared.located import YamlNode
 from guards.shared.naming import SKIP_CHECKS
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import provider_inputs, topology
@@ -37,7 +38,6 @@ from workflows.gitops.clusters.references import (
 )
 from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, Tree, closest_candidates
-from workflows.yamls.located import YamlNode
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,7 @@ from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
+from guards.shared.located import SourceLocation, YamlNode, to_node
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.references import (
     NO_WORKER_CLASS,
@@ -27,7 +28,6 @@ from workflows.gitops.clusters.references import (
 )
 from workflows.gitops.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 TOPOLOGY_PATH = ("spec", "topology")
 _WORKER_POOLS_PATH = ("workers", "machineDeployments")

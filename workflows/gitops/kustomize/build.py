@@ -3,12 +3,12 @@
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.findings import Severity, VerifyFinding, build_and_verify_command, make_error
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.transforms import NamespaceOverride
 from workflows.gitops.objects import Object, ObjectKey
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation, YamlNode
 
 T = TypeVar("T")
 

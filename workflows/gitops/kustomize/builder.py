@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
+from guards.shared.located import YamlNode
 from workflows.gitops.findings import Severity
 from workflows.gitops.kustomize import fallback, generators, limits, transforms
 from workflows.gitops.kustomize.build import Build, Overlay
@@ -28,7 +29,6 @@ from workflows.gitops.kustomize.reader import KustomizationReader, folder_contai
 from workflows.gitops.objects import Object, objects_in
 from workflows.gitops.repository import kustomization_form
 from workflows.gitops.repository.documents import DocumentCache
-from workflows.yamls.located import YamlNode
 
 
 class KustomizeBuilder:

@@ -14,14 +14,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from guards.shared.located import SourceLocation, YamlNode, to_node
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.private_copy import CopyError, KustomizationCopy
 from workflows.gitops.kustomize.transforms import object_identity
 from workflows.gitops.objects import Object, objects_in
 from workflows.gitops.repository.files import is_within
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 INSTALL_HINT = "install kustomize or kubectl, and it is built with that"
 

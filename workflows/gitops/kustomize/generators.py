@@ -8,11 +8,11 @@ import re
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.transforms import Identity, all_identities, object_identity
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import YamlLimitExceeded
 
 KSOPS_KIND = ("ksops", "viaduct.ai")  # the kind and API group of a generator of ksops, the plugin that decrypts Secrets
 FUNCTION_ANNOTATION = "config.kubernetes.io/function"

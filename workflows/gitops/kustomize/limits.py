@@ -6,13 +6,13 @@ Such a feature is an error if it could change a *checked* object: one of a kind 
 import os
 
 from guards.core.wording import join_truncated
+from guards.shared.located import YamlNode
 from workflows.gitops.findings import Severity
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.merge import KustomizeError
 from workflows.gitops.kustomize.selectors import matches_target
 from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
-from workflows.yamls.located import YamlNode
 
 UNSUPPORTED_KEYS = ("vars", "transformers")  # these may change any field of any object
 HELM_CHART_KEYS = ("helmCharts", "helmChartInflationGenerator")

@@ -1,6 +1,6 @@
 """Strategic merge patches, as kustomize applies them to custom resources: no list has merge keys there."""
 
-from workflows.yamls.located import YamlNode
+from guards.shared.located import YamlNode
 
 
 class KustomizeError(Exception):

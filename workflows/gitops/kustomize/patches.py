@@ -13,12 +13,12 @@ JSON patches follow kustomize's library, evanphx/json-patch 4. Source locations 
 """
 
 from guards.judge.talos.patches import JSON6902_VERBS
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget, strategic_merge
 from workflows.gitops.kustomize.selectors import matches_target
 from workflows.gitops.kustomize.transforms import all_identities, object_identity, require_unique, stringify_metadata
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import YamlLimitExceeded
 
 MAX_COPIED_VALUES = 100_000
 """The limit for one JSON patch operation. Repeatedly copying a value into itself doubles its size each time."""

@@ -16,13 +16,13 @@ import json
 import os
 from collections.abc import Callable, Mapping
 
+from guards.shared.located import YamlNode
 from workflows.gitops.kustomize.limits import HELM_CHART_KEYS
 from workflows.gitops.kustomize.reader import folder_contains, is_inline, is_remote
 from workflows.gitops.objects import objects_in
 from workflows.gitops.repository import kustomization_form
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import UnreadableFile
-from workflows.yamls.located import YamlNode
 
 MAX_COPY_CHARS = 64 * 2**20
 _OMITTED_KEYS = (*HELM_CHART_KEYS, "helmGlobals", "validators", "metadata", "buildMetadata", "sortOptions")

@@ -13,12 +13,12 @@ import json
 import os
 import re
 
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.findings import Severity
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.transforms import stringify_metadata
 from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
-from workflows.yamls.located import SourceLocation, YamlNode
 
 _REMOTE_PREFIXES = ("github.com", "git@", "gitlab.com", "bitbucket.org", "ssh.")
 _MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")

@@ -3,9 +3,9 @@
 import re
 
 from guards.shared.labels import meets_host_requirement
+from guards.shared.located import YamlNode
 from workflows.gitops.kustomize.merge import KustomizeError
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
 
 CLUSTER_SCOPED_KINDS = {
     "": ["ComponentStatus", "Namespace", "Node", "PersistentVolume"],

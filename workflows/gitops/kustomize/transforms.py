@@ -11,10 +11,10 @@ An object also remembers its `former_names`. If a base renames `web` to `prod-we
 
 from dataclasses import dataclass
 
+from guards.shared.located import YamlNode
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.selectors import CLUSTER_SCOPED_KINDS, effective_namespace
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
 
 _CLUSTER_SCOPED_CUSTOM_KINDS = frozenset(("ServerClass", "Server", "Environment", "ClusterIssuer"))
 """Cluster-scoped custom resources. The API server drops the namespace that kustomize sets on them."""

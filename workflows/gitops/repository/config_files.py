@@ -12,11 +12,11 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import PurePath
 
+from guards.shared.located import YamlNode
 from workflows.gitops.findings import VerifyFinding, edit_command
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.terminal import shell
 from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
-from workflows.yamls.located import YamlNode
 
 CONFIG_FILE = "rollout.yaml"
 

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 from workflows.gitops.findings import Severity, VerifyFinding, make_error
 from workflows.gitops.objects import FLUX_KUSTOMIZE_GROUP, Object, objects_in
 from workflows.gitops.repository import kustomization_form
 from workflows.gitops.repository.files import JSON_SUFFIX, JSONNET_SUFFIX, FileReader, UnreadableFile
 from workflows.manifests.kustomize import FILE_NAMES
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import MAX_YAML_DEPTH, InvalidYaml, ValueQuota, parse_documents
 
 _MANIFEST_KEYS = ("apiVersion", "kind", "metadata")
 _TEMPLATE_PLACEHOLDER = re.compile(r"\{\{|\{%|\$\{|@\w+@")

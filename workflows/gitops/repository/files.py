@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase
 from itertools import accumulate
 from typing import Protocol
 
-from workflows.yamls.reading import YamlLimitExceeded
+from guards.shared.yaml_reading import YamlLimitExceeded
 
 YAML_SUFFIXES = (".yaml", ".yml")
 JSON_SUFFIX = ".json"  # Argo CD and kustomize read such files, but most of them are not manifests

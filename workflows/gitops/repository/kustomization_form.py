@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from workflows.yamls.located import SourceLocation, YamlNode
+from guards.shared.located import SourceLocation, YamlNode
 
 # The names of the basic types, as error messages print them.
 TEXT = "text"

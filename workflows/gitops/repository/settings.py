@@ -4,8 +4,8 @@ import os
 from typing import NamedTuple
 
 from guards.shared.messages.text import did_you_mean
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.repository.files import FileReader, UnreadableFile
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 SETTINGS_FILE = ".capi-rollout-verify.yaml"
 _EXAMPLE_PATHS = {"exclude": "samples", "unrelated": "apps"}

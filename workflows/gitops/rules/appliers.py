@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
+from guards.shared.located import SourceLocation
 from guards.shared.messages.cli_hints import cli_hint
 from workflows.gitops.appliers.discovery import is_applier
 from workflows.gitops.appliers.model import Applier, ExternalSource
@@ -19,7 +20,6 @@ from workflows.gitops.kustomize.transforms import NamespaceOverride
 from workflows.gitops.objects import Object, ObjectKey, group_pairs, objects_in
 from workflows.gitops.tree import AppliedObject, Tree, folders_above, is_component
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation
 
 UNSUPPORTED_APPLIER_KINDS = frozenset(
     {

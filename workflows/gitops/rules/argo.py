@@ -4,13 +4,13 @@ import json
 from collections.abc import Iterator
 
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
+from guards.shared.located import YamlNode
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
 from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
-from workflows.yamls.located import YamlNode
 
 EXPORT_COMMAND = "capi-rollout export"
 _MUTEXES_PATH = ("spec", "synchronization", "mutexes")

@@ -21,6 +21,7 @@ from typing import NamedTuple
 
 from guards.core.wording import join_truncated
 from guards.kube.access import CLUSTER
+from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.pairs import find_cluster_name
@@ -43,7 +44,6 @@ from workflows.site.config_file import SiteError, error_places, read_document
 from workflows.site.model import load
 from workflows.site.shorthand import PATCHES_KEY
 from workflows.yamls.header import TEMPLATE_PATH
-from workflows.yamls.located import SourceLocation, YamlNode
 
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)

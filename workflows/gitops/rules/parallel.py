@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import parallel_rollout_finding
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
+from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.messages import sentences
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
@@ -23,7 +24,6 @@ from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import is_gated
 from workflows.gitops.rules.rejected import find_forbidden_edits, find_template_edits
 from workflows.gitops.tree import ObjectChange, Tree
-from workflows.yamls.located import SourceLocation, YamlNode
 
 _SEPARATE_CLASSES_HINT = "give each pool a class of its own in the ClusterClass first"
 _SEPARATE_PATCHES_HINT = (

@@ -18,6 +18,8 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.findings import VerifyFinding, make_error
 from workflows.gitops.kustomize.generators import KSOPS_KIND, encrypted_files, list_source_files
 from workflows.gitops.objects import Object, objects_in
@@ -34,8 +36,6 @@ from workflows.gitops.rules.secret_values import (
 )
 from workflows.gitops.tree import Tree
 from workflows.terminal import shell
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 _SOPS_DATA_ONLY_FLAG = "--encrypted-regex '^(data|stringData)$'"
 """The sops flag that encrypts only a Secret's data. With kind and name encrypted too, the file cannot be applied."""

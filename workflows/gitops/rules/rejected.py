@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, TALOS_CONFIG_TEMPLATE, Kind
 from guards.kube.capi.control_planes.registry import ADAPTERS
+from guards.shared.located import SourceLocation
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
 from workflows.gitops.clusters.references import class_template_refs
@@ -23,7 +24,6 @@ from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import CLUSTER_CLASS, Object
 from workflows.gitops.rules.spelling import check_moved_fields
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import SourceLocation
 
 _IMMUTABLE_TEMPLATE_KINDS = {
     *(adapter.template for adapter in ADAPTERS),

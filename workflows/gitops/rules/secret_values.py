@@ -7,9 +7,9 @@ import base64
 import re
 from collections.abc import Iterator
 
+from guards.shared.located import SourceLocation, YamlNode
+from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.objects import Object, objects_in
-from workflows.yamls.located import SourceLocation, YamlNode
-from workflows.yamls.reading import InvalidYaml, parse_documents
 
 _SECRET_PLACEHOLDER = re.compile(
     r"\$\{\w+(:?[=-][^}]*)?\}"  # ${NAME} or ${NAME:=default}

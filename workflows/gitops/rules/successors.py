@@ -23,6 +23,7 @@ from guards.judge.rules import COMPARISON_RULES, RULES, VERSION_STEP_RULES, judg
 from guards.judge.successor import Capabilities, InvalidPatchYaml, Successor
 from guards.judge.talos import rules as talos_rules
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
+from guards.shared.located import YamlNode
 from guards.talos import talosctl
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
@@ -34,7 +35,6 @@ from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.rules import parallel
 from workflows.gitops.tree import ObjectChange, Tree
-from workflows.yamls.located import YamlNode
 
 _TALOSCTL_BUDGET_SECONDS = 120
 """How long talosctl may validate the configurations of one repository, which may have thousands."""

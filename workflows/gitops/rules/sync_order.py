@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from guards.kube.access import MACHINE_DEPLOYMENT
+from guards.shared.located import YamlNode
 from workflows.gitops.appliers.argo_cds import ArgoCdInstance
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.pairs import find_apply_order_pairs
@@ -24,7 +25,6 @@ from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP, BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
 from workflows.manifests.metadata import SYNC_WAVE
-from workflows.yamls.located import YamlNode
 
 _DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
 _LEGACY_HEALTH_KEY = f"{MACHINE_DEPLOYMENT.group}/{MACHINE_DEPLOYMENT.name}"

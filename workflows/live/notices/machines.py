@@ -11,7 +11,7 @@ from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.commands import describe_machines, kubectl
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated, pool_blocked_reason
 from guards.core.verdict import Finding
@@ -19,6 +19,7 @@ from guards.core.wording import names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, inspection_remedy
+from guards.shared.values import Ready
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.next_run import cli_command, unacknowledged_failures
 from workflows.live.notices.stopped import stop_notices

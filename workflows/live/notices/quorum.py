@@ -13,7 +13,7 @@ from datetime import timedelta
 
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.remediation.quorum import quorum_size
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
@@ -21,6 +21,7 @@ from guards.core.rollout.visibility import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import inspection_remedy, safe_remedy
+from guards.shared.values import Ready
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 

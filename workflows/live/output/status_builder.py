@@ -14,7 +14,7 @@ from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
 from guards.core.gate.machines.versions import parse_version_numbers
-from guards.core.model import Machine, Pool, Ready, Snapshot
+from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
@@ -25,6 +25,7 @@ from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
 from guards.shared.storage import parse_storage
+from guards.shared.values import Ready
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.live.next_run import cli_command
 from workflows.live.notices.collect import collect_notices

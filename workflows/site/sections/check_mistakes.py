@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
-from workflows.yamls.located import YamlNode
+from guards.shared.located import YamlNode
 from workflows.yamls.mistakes import Mistake
 
 _CORE_GROUP = ""

@@ -14,13 +14,14 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.observations import Downtime
 from guards.core.poll import Poll, find_unavailable_machines, is_state_unknown
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_machine_names
 from guards.shared.durations import format_duration
+from guards.shared.values import Ready
 
 MAX_CONFIRMATION_TIME = timedelta(minutes=5)
 """How long runs must see a machine down before its repair, unless `repairAfter` is shorter."""

@@ -24,7 +24,7 @@ from guards.core.gate.machines.roster import is_in_service, pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.gate.replacements.records import open_replacements, other_replacements, retried_records
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_recently_created
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
@@ -32,6 +32,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy
+from guards.shared.values import Ready
 
 _SILENT_FAULT_DELAY = timedelta(seconds=90)
 """How long Kubernetes may take to mark a Node as not Ready if its kubelet stops responding.

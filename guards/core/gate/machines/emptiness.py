@@ -6,9 +6,10 @@ them on this evidence alone. An ordinary run must itself have watched the machin
 
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import SAME_AGE_TOLERANCE
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready
 from guards.parameters import Scope
+from guards.shared.values import Ready
 
 
 def empty_workers_for_repair(poll: Poll) -> frozenset[str]:

@@ -7,7 +7,7 @@ minute. A machine that is down is "broken" if its Node has failed for longer tha
 
 from datetime import datetime, timedelta
 
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import (
     UPDATE_SETTLE_TIME,
     Poll,
@@ -20,6 +20,7 @@ from guards.core.poll import (
     update_end_time,
 )
 from guards.parameters import Scope
+from guards.shared.values import Ready
 
 _STABLE_AFTER = timedelta(seconds=5)
 """The time for which a machine must be Ready to count as stable: one that just became Ready may be flapping."""

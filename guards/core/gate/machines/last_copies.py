@@ -27,11 +27,12 @@ from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.roster import is_in_service
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.heartbeats import Heartbeats, HeartbeatStatus
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_available, is_ready, is_state_unknown, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.shared.storage import Disks, parse_storage
+from guards.shared.values import Ready
 
 RECOVERY_PERIOD = timedelta(minutes=5)
 """How long a machine that may hold a last copy must stay available to count as recovered."""

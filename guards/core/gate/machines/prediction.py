@@ -18,10 +18,11 @@ from guards.core.gate.machines.order import (
 )
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.gate.machines.requests import predict_scale_downs
-from guards.core.model import Machine, MachineSet, Pool, Ready
+from guards.core.model import Machine, MachineSet, Pool
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.core.poll import Poll, is_available
 from guards.parameters import Scope
+from guards.shared.values import Ready
 
 
 def predict_removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:

@@ -13,7 +13,8 @@ from dataclasses import dataclass
 
 from guards.core.gate.machines.accounting import machines_in_set
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.model import MachineSet, Pool, Ready, Snapshot
+from guards.core.model import MachineSet, Pool, Snapshot
+from guards.shared.values import Ready
 
 
 @dataclass(slots=True)

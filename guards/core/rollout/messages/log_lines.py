@@ -1,11 +1,11 @@
 """Turn a poll into log lines and progress figures, without printing anything."""
 
-from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.rollout.rules.counts import count_budgets
 from guards.core.verdict import Finding, Verdict
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.argo.stages import MACHINE_WEIGHT
+from guards.shared.values import Ready
 
 MAX_PODS_PER_MACHINE = 10
 """The maximum number of pods that the Workflow runs for one machine's replacement. This allows for one wait, such as an

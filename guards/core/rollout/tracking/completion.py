@@ -16,7 +16,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.damage import machines_in_transition
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.plan import plan
-from guards.core.model import Machine, Pool, Ready, Snapshot
+from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import (
     UPDATE_SETTLE_TIME,
     Poll,
@@ -31,6 +31,7 @@ from guards.core.wording import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
+from guards.shared.values import Ready
 
 # What one status message names. The rest are only counted.
 _MAX_NAMED_POOLS = 5

@@ -16,7 +16,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.observations import extend_streak
 from guards.core.poll import (
     Poll,
@@ -30,6 +30,7 @@ from guards.core.poll import (
 )
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES
+from guards.shared.values import Ready
 
 STALE_LIMIT = timedelta(seconds=60)
 """How long a machine keeps its last known Ready value once its Ready condition is out of date."""

@@ -23,13 +23,14 @@ from guards.core.explain.unused_permits import controller_may_retry
 from guards.core.gate.machines.health import DOWN_AFTER, ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.observations import LifecycleStage, Milestone, Progress, ReplacementAttempts
 from guards.core.poll import UPDATE_SETTLE_TIME, Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.pools import is_replacing
 from guards.core.run_state import RunState
 from guards.core.wording import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.values import Ready
 
 _MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted
 

@@ -13,10 +13,11 @@ from guards.core.gate.conditions.replacement_times import median_seconds
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.lease_state import ReplacementDurations
-from guards.core.model import Machine, Pool, Ready
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, may_be_starting
 from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.run_state import RunState
+from guards.shared.values import Ready
 
 MAX_STORED_POOLS = 50  # in the Lease; the most recently rolled out are kept
 

@@ -3,8 +3,8 @@
 import pytest
 
 from guards.core.gate import commands
-from guards.core.model import Reference
 from guards.shared.messages.remedies import Purpose, Risk
+from guards.shared.values import Reference
 from tests.support.core.builders import CP, NOON, machine
 from tests.support.gate.polls import machine_of, make_poll, pool_of, record
 

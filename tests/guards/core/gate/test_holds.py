@@ -12,10 +12,10 @@ from guards.core.gate.holds.budget import availability_loss_holds
 from guards.core.gate.holds.order import template_change_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
-from guards.core.model import Ready
 from guards.core.observations import PinnedPool, Stop, WorkflowState
 from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.messages.remedies import Risk
+from guards.shared.values import Ready
 from tests.support.core.builders import WORKERS
 from tests.support.gate.polls import (
     OLD,

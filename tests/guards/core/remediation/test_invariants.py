@@ -12,11 +12,10 @@ import pytest
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
-from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.remediation.advice import RemediationOrder
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
-from guards.shared.values import MachineDeletion
+from guards.shared.values import MachineDeletion, Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, machine
 from tests.support.remediation.stuck_worlds import Stuck, rung, stuck
 

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState
-from guards.core.model import Ready
 from guards.parameters import SCOPES, Scope
+from guards.shared.values import Ready
 from tests.support.core.builders import after
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 

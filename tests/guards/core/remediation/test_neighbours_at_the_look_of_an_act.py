@@ -6,8 +6,8 @@ import pytest
 
 from guards.core.evidence import TalosAnswer
 from guards.core.lease_state import Action
-from guards.core.model import Ready
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, deleting, starting
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 

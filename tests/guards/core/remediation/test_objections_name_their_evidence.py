@@ -8,9 +8,9 @@ import pytest
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
-from guards.core.model import Ready
 from guards.core.observations import PollStreak, Stop, WorkflowState
 from guards.core.remediation.ladder import EscalationStep
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
 

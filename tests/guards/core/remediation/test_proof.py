@@ -7,13 +7,13 @@ import pytest
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, LeaseState
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.observations import PollStreak
 from guards.core.poll import Poll
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import RemediationCase, find_action_objections
 from guards.core.run_state import RunState
-from guards.shared.values import MachineDeletion
+from guards.shared.values import MachineDeletion, Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import Ready
 from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord, with_stop
 from guards.core.requests.notices import (
     UnfinishedRun,
@@ -15,6 +14,7 @@ from guards.core.requests.notices import (
     waiting_work_notice,
     with_delivery,
 )
+from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, down
 from tests.support.core.requests import polled, recorded, seen
 

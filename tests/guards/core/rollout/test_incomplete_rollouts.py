@@ -5,10 +5,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.verdict import Decision, Verdict
 from guards.exits import Exit
 from guards.parameters import SCOPES, Scope
+from guards.shared.values import Ready
 from tests.guards.core.rollout.test_preflight import ask
 from tests.support.core.builders import (
     CP,

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import MachineHealthCheck, Ready, Snapshot, Strategy
+from guards.core.model import MachineHealthCheck, Snapshot, Strategy
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import check_step_start, preflight
@@ -14,6 +14,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.shared.naming import HOLD_ANNOTATION
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

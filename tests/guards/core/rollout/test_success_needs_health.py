@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
+from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import check_step_start, preflight
@@ -16,6 +16,7 @@ from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import Ready
 from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import parse_machine
+from guards.shared.values import Ready
 from tests.support.kube.wire import (
     HEALTHY,
     before_the_upgrade,

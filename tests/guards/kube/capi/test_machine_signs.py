@@ -5,12 +5,11 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition
 from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import ParsedMachine, parse_machine
 from guards.kube.fields import Owner
-from guards.shared.values import Reference
+from guards.shared.values import Ready, Reference
 from tests.support.kube.wire import (
     HEALTHY,
     INFRASTRUCTURE,

@@ -4,11 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.model import Ready, Strategy
+from guards.core.model import Strategy
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_talos_config
 from guards.kube.errors import Malformed
+from guards.shared.values import Ready
 from tests.support.kube.wire import (
     HEALTHY,
     before_the_upgrade,

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.model import ClusterFacts, Machine, MachineHealthCheck, MachineSet, Pool, Ready, Reference, Strategy
+from guards.core.model import ClusterFacts, Machine, MachineHealthCheck, MachineSet, Pool, Strategy
 from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.health_checks import parse_health_check
@@ -14,6 +14,7 @@ from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set
 from guards.kube.capi.templates import template_fingerprint
 from guards.parameters import Scope
+from guards.shared.values import Ready, Reference
 from tests.support.kube.wire import (
     cluster,
     conditions,

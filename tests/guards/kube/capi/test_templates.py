@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from guards.kube.capi.fingerprints import find_empty_field_mismatches, talos_config_differences, talos_fingerprints
 from guards.kube.capi.templates import parse_machine_template, read_source_template, template_differences
+from guards.shared.yaml_reading import parse_documents
 from tests.support.kube.wire import BOOTSTRAP, INFRASTRUCTURE, deployment, infrastructure_machine
 from workflows.gitops.edits.effect import Effect, predict_consequences
 from workflows.gitops.objects import Object
-from workflows.yamls.reading import parse_documents
 
 BASE = {"generateType": "controlplane"}
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.yaml_reading import YamlLimitExceeded
 from tests.support.verify.trees import REPOSITORY, loaded
 from workflows.gitops.appliers.applicationset_generators import check_application_limit
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.tree import Tree
-from workflows.yamls.reading import YamlLimitExceeded
 
 THING = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n"
 POOL = "apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\n"

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import parse_documents
 from tests.support.verify.trees import (
     CLUSTER,
     flux,
@@ -12,8 +14,6 @@ from tests.support.verify.trees import (
 )
 from workflows.gitops.appliers.substitution import PostBuildVariables
 from workflows.gitops.objects import Object
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import parse_documents
 
 
 @pytest.mark.parametrize(

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import SourceLocation
+from guards.shared.located import to_node as node
+from guards.shared.yaml_reading import YamlLimitExceeded
 from tests.support.verify.trees import REPOSITORY, application, flux, loaded
 from tests.workflows.gitops.appliers.test_generators import THING, made
 from workflows.gitops.appliers import discovery
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
-from workflows.yamls.located import SourceLocation
-from workflows.yamls.located import to_node as node
-from workflows.yamls.reading import YamlLimitExceeded
 
 
 @pytest.mark.parametrize(

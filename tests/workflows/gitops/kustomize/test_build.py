@@ -4,12 +4,12 @@ for each problem.
 
 import pytest
 
+from guards.shared.located import SourceLocation, YamlNode, to_node
 from workflows.gitops.findings import Severity, VerifyFinding, build_and_verify_command
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.transforms import NamespaceOverride
 from workflows.gitops.objects import Object
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 FILE = "lab/kustomization.yaml"
 HERE = SourceLocation(FILE, 3)

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
+from guards.shared.yaml_reading import parse_documents
 from tests.support.verify.trees import built, written
 from workflows.gitops.findings import Severity
 from workflows.gitops.kustomize.builder import KustomizeBuilder
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import Worktree
-from workflows.yamls.reading import parse_documents
 
 
 def pool(name: str = "x", **metadata: Any) -> dict[str, Any]:

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
+from guards.shared.located import SourceLocation, YamlNode, to_node
 from workflows.gitops.kustomize.merge import KustomizeError, strategic_merge
 from workflows.gitops.kustomize.patches import apply_json6902_patch
 from workflows.gitops.kustomize.selectors import matches_target
 from workflows.gitops.objects import Object
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
 
 HERE, THERE = SourceLocation("f", 1), SourceLocation("p", 7)
 DOCUMENT = {"a": [1, {"b": 2}, 3], "c": {"d": None, "~1": 4}, "e": True}

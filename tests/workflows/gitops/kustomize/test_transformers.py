@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
+from guards.shared.located import SourceLocation, YamlNode, to_node
+from guards.shared.yaml_reading import parse_documents
 from workflows.gitops.kustomize import generators, transforms
 from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.patches import apply_patch
 from workflows.gitops.objects import Object
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
-from workflows.yamls.reading import parse_documents
 
 HERE, THERE = SourceLocation("lab/f.yaml", 1), SourceLocation("lab/kustomization.yaml", 7)
 

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.yaml_reading import MAX_YAML_DEPTH
 from tests.support.verify.trees import CLUSTER, committed, flux, report, said, written
 from workflows.gitops.range_analysis import analyze_git_range
 from workflows.gitops.repository import files
-from workflows.yamls.reading import MAX_YAML_DEPTH
 
 TREE = {
     "flux.yaml": flux("lab", "./lab", ", postBuild: {substituteFrom: [{kind: ConfigMap, name: values}]}"),

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.yaml_reading import YamlLimitExceeded
 from tests.support.verify.trees import written
 from workflows.gitops.repository import files
 from workflows.gitops.repository.files import (
@@ -16,7 +17,6 @@ from workflows.gitops.repository.files import (
     path_prefixes,
     paths_below,
 )
-from workflows.yamls.reading import YamlLimitExceeded
 
 
 def names(found: Iterator[str], folder: Path) -> list[str]:

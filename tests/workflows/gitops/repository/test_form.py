@@ -2,8 +2,8 @@
 
 import pytest
 
+from guards.shared.yaml_reading import parse_documents
 from workflows.gitops.repository import kustomization_form
-from workflows.yamls.reading import parse_documents
 
 V1BETA1, V1ALPHA1 = "kustomize.config.k8s.io/v1beta1", "kustomize.config.k8s.io/v1alpha1"
 LONG = "7" * 70

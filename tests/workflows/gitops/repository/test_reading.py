@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import parse_documents
 from workflows.gitops.verification import verify_folder
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import parse_documents
 
 
 def one(text: str) -> YamlNode:

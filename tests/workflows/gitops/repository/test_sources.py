@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.located import SourceLocation, YamlNode
 from tests.support.verify.trees import written
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import Worktree
-from workflows.yamls.located import SourceLocation, YamlNode
 
 MANIFEST = "apiVersion: g.io/v1\nkind: Pool\nmetadata: {name: x}\n"
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from workflows.yamls.located import SourceLocation, YamlNode, to_node
-from workflows.yamls.reading import parse_documents, parse_plain_scalar
+from guards.shared.located import SourceLocation, YamlNode, to_node
+from guards.shared.yaml_reading import parse_documents, parse_plain_scalar
 
 VALUES: dict[str, Any] = {
     **{"": None, "~": None, "Null": None, "yes": True, "On": True, "TRUE": True, "no": False, "OFF": False},

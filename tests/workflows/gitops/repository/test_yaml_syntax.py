@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from guards.shared import yaml_reading as reading
-from workflows.yamls.located import YamlNode
-from workflows.yamls.reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
+from guards.shared.located import YamlNode
+from guards.shared.yaml_reading import InvalidYaml, ValueQuota, YamlLimitExceeded, parse_documents
 
 
 def one(text: str, before: int = 0) -> YamlNode:

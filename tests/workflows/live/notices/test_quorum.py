@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
+from guards.shared.values import Ready
 from tests.support.core import builders
 from tests.support.core.builders import CLUSTER, CP, NOON, WORKERS, after, deleting, pool, snapshot, stale, starting
 from workflows.live.situation import Situation

@@ -15,6 +15,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from guards.shared.argo.hooks import Phase
+from guards.shared.yaml_reading import parse_documents
 from tests.support.export import kustomized
 from tests.support.export.hooked import DRAIN, MINE, NOTIFY, written
 from tests.workflows.manifests.reading import names, part, texts
@@ -24,7 +25,6 @@ from workflows.manifests.argo.captions import header_comment_lines
 from workflows.manifests.argo.template_text import format_workflow_template
 from workflows.manifests.hooks.stripping import strip_python_hooks
 from workflows.yamls import plain
-from workflows.yamls.reading import parse_documents
 
 CODE = """
     @script()

@@ -16,10 +16,11 @@ from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.removal_checks import check_waits_for_machines, health_check_waits
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, count_stranded_replicas
 from guards.core.gate.machines.removals import Loss
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.replacements import Departure, Replacement
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.verdict import Wait
+from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, deleting, machine, starting
 from tests.support.gate.builders import (
     AHEAD,

@@ -6,8 +6,8 @@ import pytest
 
 from guards.core.gate.conditions.downtime import downtime_waits, record_downtimes
 from guards.core.gate.machines.removals import Loss
-from guards.core.model import Ready
 from guards.core.observations import Downtime
+from guards.shared.values import Ready
 from tests.support.core.builders import after
 from tests.support.gate.builders import AHEAD, W_2, W_3, WORKER_POOL, ago, failed, make_poll, removal
 from tests.support.gate.polls import cases

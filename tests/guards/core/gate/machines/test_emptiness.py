@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.machines.emptiness import empty_workers_for_repair, never_ready_workers
-from guards.core.model import Ready
+from guards.shared.values import Ready
 from tests.support.core.builders import LONG_AGO, after
 from tests.support.gate.polls import OBSERVED, cases, make_poll, record, with_gate, with_machine
 

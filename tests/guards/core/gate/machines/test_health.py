@@ -6,7 +6,8 @@ from typing import Any
 import pytest
 
 from guards.core.gate.machines import health
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
+from guards.shared.values import Ready
 from tests.support.core.builders import LONG_AGO, WORKERS, machine, pool, starting
 from tests.support.gate.builders import ago, failed, hostless, make_poll, ready
 

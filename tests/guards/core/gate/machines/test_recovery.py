@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.gate.machines.last_copies import has_recovered, is_recovery_confirmed, remaining_recovery_time
-from guards.core.model import Ready
+from guards.shared.values import Ready
 from tests.support.core.builders import after
 from tests.support.gate.polls import cases, heartbeats, machine_of, make_poll, with_snapshot
 

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.gate.machines.requests import predict_scale_downs
-from guards.core.model import Ready
+from guards.shared.values import Ready
 from tests.support.core import builders
 from tests.support.gate.polls import cases, machine_set
 

@@ -7,10 +7,11 @@ from typing import Any
 import pytest
 
 from guards.core.gate.machines.tracking import never_ready_successors, tracked_records, with_watched_successors
-from guards.core.model import Machine, MachineSet, Ready
+from guards.core.model import Machine, MachineSet
 from guards.core.permits import MACHINE_SET, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
+from guards.shared.values import Ready
 from tests.support.core.builders import LONG_AGO, NOON, WORKERS, deleting, machine, old, pool, stale, starting
 from tests.support.gate.builders import (
     AHEAD,

@@ -15,9 +15,10 @@ from guards.core.gate.replacements.checks import (
     is_failing_check,
     longest_stable_for,
 )
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.readings import CheckReading
 from guards.core.verdict import Wait
+from guards.shared.values import Ready
 from tests.support.core.builders import after
 from tests.support.gate.builders import (
     AHEAD,

@@ -17,10 +17,11 @@ from guards.core.gate.replacements.records import (
     unproven_successors,
 )
 from guards.core.gate.replacements.soak import replacement_soak_waits
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.rollout.tracking.attention import is_replacement_overdue
 from guards.core.verdict import Wait
+from guards.shared.values import Ready
 from tests.support.core.builders import WORKERS, after, deleting, machine, pool, starting
 from tests.support.gate import polls
 from tests.support.gate.builders import (

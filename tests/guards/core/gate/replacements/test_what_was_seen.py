@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.gate.replacements.hooks import are_after_hooks_due
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Ready
 from guards.core.replacements import Departure
 from guards.core.rollout.rounds import with_rounds
 from guards.parameters import Scope
 from guards.shared.argo.stages import Stage
+from guards.shared.values import Ready
 from guards.simulator.timing import METAL
 from tests.support.core.builders import machine
 from tests.support.gate.builders import W_2, W_3, WORKERS_KEY, ago, make_poll, opened, succeeded

@@ -2,7 +2,6 @@
 
 import pytest
 
-from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.rollout.messages.log_lines import (
     MAX_PODS_PER_MACHINE,
@@ -13,6 +12,7 @@ from guards.core.rollout.messages.log_lines import (
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
+from guards.shared.values import Ready
 from tests.support.core.builders import NOON, deleting, down, machine, old, parameters, snapshot
 
 FOUND = (Finding("G6", "one too many"),)

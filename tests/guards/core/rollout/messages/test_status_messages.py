@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.model import Ready, Snapshot, Strategy
+from guards.core.model import Snapshot, Strategy
 from guards.core.observations import LifecycleStage, Milestone, Progress
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
@@ -13,6 +13,7 @@ from guards.core.rollout.rules.spec_changes import find_fatal_changes, spec_chan
 from guards.core.rollout.tracking.progress import lifecycle_stage_of, note_milestones
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

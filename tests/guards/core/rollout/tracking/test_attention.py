@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
-from guards.core.model import Ready
 from guards.core.observations import Progress, WorkflowState
 from guards.core.poll import Poll
 from guards.core.rollout.messages.active_run import attention_messages
@@ -21,6 +20,7 @@ from guards.core.rollout.tracking.attention import (
 )
 from guards.core.verdict import Verdict, Wait
 from guards.parameters import Scope
+from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, old, starting
 from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking
 from tests.support.hooks.polls import in_round

@@ -9,8 +9,9 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.exits import Exit
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, after, deleting, down, machine, old, pool, snapshot
 from tests.support.core.builders import WORKERS as WORKER_SCOPE
 from tests.support.core.looks import rules

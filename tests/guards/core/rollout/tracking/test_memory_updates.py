@@ -6,10 +6,11 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.core.observations import PollStreak
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
+from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,
     CP,

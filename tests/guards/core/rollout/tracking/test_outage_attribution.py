@@ -7,7 +7,7 @@ from datetime import datetime
 
 import pytest
 
-from guards.core.model import Machine, Ready
+from guards.core.model import Machine
 from guards.core.observations import Handover, LifecycleStage, Milestone, PollStreak
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.tracking.connectivity import (
@@ -17,6 +17,7 @@ from guards.core.rollout.tracking.connectivity import (
     is_explained_by_outage,
 )
 from guards.core.run_state import RunState
+from guards.shared.values import Ready
 from tests.guards.core.rollout.tracking.test_memory_updates import taught
 from tests.support.core.builders import (
     CLUSTER,

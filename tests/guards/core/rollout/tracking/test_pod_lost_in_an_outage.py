@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.model import Machine, Ready, Snapshot
+from guards.core.model import Machine, Snapshot
 from guards.exits import Exit
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, snapshot, starting
 from tests.support.core.looks import rules
 from tests.support.core.outages import DARK, NO_PROBE, Step

@@ -7,8 +7,9 @@ from datetime import datetime
 
 import pytest
 
-from guards.core.model import Ready, Snapshot
+from guards.core.model import Snapshot
 from guards.exits import Exit
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, machine, old, parameters, snapshot, stale
 from tests.support.core.looks import last, rules, watch
 from tests.support.core.outages import NO_PROBE

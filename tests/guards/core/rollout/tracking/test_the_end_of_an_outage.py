@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState
-from guards.core.model import Ready
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
@@ -18,6 +17,7 @@ from guards.core.verdict import Decision
 from guards.exits import Exit
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.parameters import SCOPES, Scope
+from guards.shared.values import Ready
 from tests.support.core.builders import CP, WORKERS, after, deleting, machine, parameters, snapshot
 from tests.support.core.outages import NAMES, Step, cluster, make_poll
 
