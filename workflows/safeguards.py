@@ -1,4 +1,4 @@
-"""Name the safeguards that are off: the keys of rollout.yaml, such as `protect`, that `install` sets in a new file.
+"""Name the safeguards that are off: the keys of rollout.yaml, such as `protect`, that a user has set to false.
 
 `status` asks about what is installed, and `export` and `install` ask about the config file.
 """
@@ -25,19 +25,17 @@ NO_BMC_NOTE = (
 
 
 def find_disabled_safeguards(
-    parameters: Parameters, *, is_protected: bool, is_strict: bool, tries_hooks: bool, can_check_hosts: bool
+    parameters: Parameters, *, is_protected: bool, tries_hooks: bool, can_check_hosts: bool
 ) -> tuple[str, ...]:
     """Return the keys that are off. In watch mode that is only `enforce`, because the others depend on it."""
     if not parameters.enforce:
         return ("enforce",)
 
     keys = []
-    if not is_strict:
-        keys.append("protect: strict" if is_protected else "protect")
+    if not is_protected:
+        keys.append("protect")
     if parameters.hooks and not tries_hooks:
         keys.append("tryHooks")
-    if not parameters.stop_until_submit:
-        keys.append("stopUntilSubmit")
     return (*keys, *_disabled_preconditions(parameters, can_check_hosts=can_check_hosts))
 
 
@@ -48,7 +46,7 @@ def _disabled_preconditions(parameters: Parameters, *, can_check_hosts: bool) ->
     if not enabled and not parameters.compares_workloads:
         return ["preconditions"]
 
-    probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
+    probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.DISRUPTION_BUDGETS, Probe.LOCAL_VOLUMES]
     if not can_check_hosts:
         probes.remove(Probe.HOSTS)
     adapter = registry.adapter_for_provider(parameters.control_plane_provider)
@@ -60,6 +58,8 @@ def _disabled_preconditions(parameters: Parameters, *, can_check_hosts: bool) ->
         keys.append("preconditions.allVolumes")
     if not parameters.compares_workloads:
         keys.append("preconditions.workloads")
+    elif not parameters.tests_nodes:
+        keys.append("preconditions.nodeTest")
     return keys
 
 
@@ -75,7 +75,6 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
         keys = find_disabled_safeguards(
             read_parameters({"clusterName": cluster.name, **site.parameters_of(cluster.namespace, cluster.name)}),
             is_protected=site.protects(cluster),
-            is_strict=site.protects(cluster),
             tries_hooks=site.try_hooks,
             can_check_hosts=not template_kinds.isdisjoint(INVENTORY_READERS),
         )

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=rollout.schema.json
-# The example without its safeguards, for the tests of the defaults.
+# The example with the gate alone, for tests that turn on one safeguard at a time.
 
 argo:
   namespace: argo              # WorkflowTemplate, runs, Sensor and EventSource live here
@@ -10,6 +10,9 @@ image:                         # a placeholder; `capi-rollout install` writes th
   # digest: sha256:…           # pin it in production
 
 enforce: true                  # hold each machine until a run permits its removal; false: runs only watch
+protect: false
+tryHooks: false
+preconditions: {references: false, talosctl: false, hosts: false, images: false, disruptionBudgets: false, localVolumes: false, workloads: false}
 
 defaults:                      # for pools that do not set these keys
   version: v1.36.1             # Kubernetes

@@ -33,8 +33,8 @@ def site() -> Site:
 
 @pytest.fixture(scope="session")
 def watch_site(site: Site) -> Site:
-    """Return the example config without its `enforce` key, which means watch mode."""
-    return Site.model_validate(site.model_dump(by_alias=True, exclude={"enforce"}))
+    """Return the example config in watch mode."""
+    return Site.model_validate(site.model_dump(by_alias=True) | {"enforce": False})
 
 
 @pytest.fixture(scope="session")

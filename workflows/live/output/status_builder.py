@@ -43,7 +43,6 @@ from workflows.live.progress import (
 from workflows.live.replacements import describe_machine_state
 from workflows.live.run import Run
 from workflows.live.situation import LeaseHolder, Situation
-from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.safeguards import find_disabled_safeguards
 
 _MAX_SUMMARY_LENGTH = 300  # of a run's status message in `status` and `runs`
@@ -162,13 +161,12 @@ def _summarize_safeguards(situation: Situation) -> Safeguards | None:
     if installed is None:
         return None
 
-    # The level of `protect` is read from the labels that it puts on the RolloutPermit. Without one, it is unknown.
+    # `protect` is read from a label that it puts on the RolloutPermit. Without one, it is unknown.
     snapshot = situation.poll.snapshot
     permit = dict(gate_of(snapshot).raw_object)
     disabled_keys = find_disabled_safeguards(
         installed,
-        is_protected=get_label(permit, BUDGET_LABEL) is not None,
-        is_strict=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
+        is_protected=not permit or get_label(permit, SCALE_DOWN_STEP_LABEL) is not None,
         tries_hooks=situation.mode.has_hook_trials,
         can_check_hosts=any(pool.infrastructure_provider in INVENTORY_READERS for pool in snapshot.pools),
     )
