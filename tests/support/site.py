@@ -1,5 +1,7 @@
 """Config files for tests whose subject is not the safeguards."""
 
+import json
+
 PRECONDITIONS_OFF = dict.fromkeys(
     (
         "references",
@@ -17,8 +19,17 @@ PRECONDITIONS_OFF = dict.fromkeys(
 SAFEGUARDS_OFF = {"enforce": False, "protect": False, "tryHooks": False, "backstop": False}
 
 
+def only(**asked):
+    """Return `preconditions` with these keys and what they extend, and with all others off."""
+    implied = {"localVolumes": bool(asked.get("allVolumes")), "workloads": bool(asked.get("nodeTest"))}
+    return PRECONDITIONS_OFF | implied | asked
+
+
+def only_line(**asked):
+    """Return the same as a line of YAML."""
+    return f"preconditions: {json.dumps(only(**asked))}\n"
+
+
 def without_safeguards(config):
     """Return the config, a dict, with an explicit `false` for each safeguard that it does not turn on."""
-    asked = config.get("preconditions") or {}
-    implied = {"localVolumes": bool(asked.get("allVolumes")), "workloads": bool(asked.get("nodeTest"))}
-    return SAFEGUARDS_OFF | config | {"preconditions": PRECONDITIONS_OFF | implied | asked}
+    return SAFEGUARDS_OFF | config | {"preconditions": only(**config.get("preconditions") or {})}

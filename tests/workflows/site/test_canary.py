@@ -44,11 +44,13 @@ def received(template: dict[str, Any]) -> Parameters:
 
 @pytest.mark.parametrize("key", ["soak: 10m", "approval: {afterFirstMachine: true}"])
 @pytest.mark.parametrize(("level", "line"), [("site", 2), ("cluster", 6), ("pool", 10)])
-def test_soak_or_approval_without_enforce_is_rejected_with_line_number(
+def test_soak_or_approval_in_watch_mode_is_rejected_with_line_number(
     tmp_path: Path, key: str, level: str, line: int
 ) -> None:
-    with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*{key.partition(':')[0]}: needs enforce"):
-        load(written(tmp_path, **{level: key}))
+    path = written(tmp_path, **{level: key})
+    path.write_text(path.read_text() + "enforce: false\n")
+    with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*{key.partition(':')[0]}: .*enforce: false"):
+        load(path)
 
 
 @pytest.mark.parametrize("key", ["soak: 10", "soak: soon", "soak: 200h", "approval: {beforeWorkers: true}"])

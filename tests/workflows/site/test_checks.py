@@ -25,7 +25,7 @@ def objects(name: str = "a", /, **changes: object) -> dict:
 def loaded(folder: Path, *checks: dict, enforce: bool = True, **of_cluster: object) -> Site:
     clusters = [
         {"name": "homelab", "infrastructure": METAL, "enforce": enforce} | of_cluster,
-        {"name": "watched", "namespace": "other", "infrastructure": METAL},
+        {"name": "watched", "namespace": "other", "infrastructure": METAL, "enforce": False},
     ]
     document = {"image": {"tag": "1"}, "checks": list(checks), "clusters": clusters}
     (folder / "rollout.yaml").write_text(yaml.safe_dump(json.loads(json.dumps(document)), sort_keys=False))

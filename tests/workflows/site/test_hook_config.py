@@ -89,8 +89,8 @@ def test_invalid_hook_is_reported_with_line_and_key_path(hook: Any, error: str, 
 @pytest.mark.parametrize(
     ("given", "error"),
     [
-        ({"top": {BEFORE: [NOTIFY]}, "enforce": False}, "hooks: needs enforce: true"),
-        ({"pool": {BEFORE: [NOTIFY]}, "enforce": False}, r"workers\[0\].hooks: needs enforce: true"),
+        ({"top": {BEFORE: [NOTIFY]}, "enforce": False}, "hooks: .*enforce: false"),
+        ({"pool": {BEFORE: [NOTIFY]}, "enforce": False}, r"workers\[0\].hooks: .*enforce: false"),
         ({"top": {BEFORE: [NOTIFY, NOTIFY]}}, "listed more than once"),
         (
             {"top": {BEFORE: [NOTIFY]}, "pool": {BEFORE: [NOTIFY | {"retries": 0}]}},
@@ -156,7 +156,7 @@ def test_with_hooks_method_rejects_unknown_cluster_or_pool_and_invalid_hooks(
 
 
 def test_adding_hooks_from_python_raises_an_error_in_watch_mode(watch_site: Site) -> None:
-    with pytest.raises(SiteError, match="needs enforce: true"):
+    with pytest.raises(SiteError, match="enforce: false"):
         watch_site.with_hooks(before_machine=[Hook(**NOTIFY)])
 
 

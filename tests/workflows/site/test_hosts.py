@@ -9,6 +9,7 @@ from guards.kube.argo.applied import read_installed_parameters
 from guards.parameters import Parameters
 from guards.shared.naming import HOSTS_FOLDER, TALOS_FOLDER
 from tests.support.hosts.permissions import granted
+from tests.support.site import only_line
 from workflows.manifests.hooks import templates
 from workflows.site import Site, SiteError, load
 from workflows.template import build, build_drill_template
@@ -50,7 +51,7 @@ def test_no_host_is_rebooted_and_no_credential_mounted_by_default(tmp_path):
 
 
 def test_setting_reaches_the_run_and_turns_on_the_hosts_precondition(tmp_path):
-    received = parameters(site(tmp_path, REBOOT))
+    received = parameters(site(tmp_path, REBOOT, only_line()))
     assert received.reboot_freed
     assert received.preconditions == "hosts"
 

@@ -23,10 +23,12 @@ def test_it_turns_on_the_wait_for_workloads_and_names_the_image(tmp_path, value)
     assert site.node_test_image_of(site.clusters[0]) == (NODE_TEST_IMAGE if value is True else value)
 
 
-@pytest.mark.parametrize("keys", [{}, {"nodeTest": False}])
-def test_it_is_off_by_default(tmp_path, keys):
-    site = load_with(tmp_path, workloads=True, **keys)
-    assert site.own_parameters(site.clusters[0])["preconditions"] == "workloads"
+@pytest.mark.parametrize("key", ["nodeTest", "workloads"])
+def test_it_is_off_only_by_an_explicit_false(tmp_path, key):
+    site = load_with(tmp_path)
+    assert site.node_test_image_of(site.clusters[0]) == NODE_TEST_IMAGE
+    site = load_with(tmp_path, **{key: False})
+    assert not read_parameters({"clusterName": "homelab", **site.own_parameters(site.clusters[0])}).tests_nodes
     assert site.node_test_image_of(site.clusters[0]) == ""
 
 

@@ -151,7 +151,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         lambda d: d.update(holidays=[]),
         "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, "
         "hosts, protect, clusterApiUser, soak, "
-        "approval, storage, volumes, checks, hooks, tryHooks, stopUntilSubmit, "
+        "approval, storage, volumes, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
         "remediation, notify, events, windows, bundle, backstop, backstopPing, serviceAccounts, customize, monitoring, "

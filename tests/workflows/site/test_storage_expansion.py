@@ -48,7 +48,7 @@ def secrets_of(template: dict, container: dict) -> set[str]:
         ({"storage": [ROOK | {"grace": "0s"}]}, "expected 10s to 12h"),
         ({"storage": [ROOK, ROOK | {"namespace": "rook-ceph", "disks": "kept"}]}, "rook is listed more than once"),
         ({"storage": [POSTGRES, POSTGRES | {"namespace": "db"}]}, "for all namespaces and for db"),
-        ({"storage": [ROOK], "enforce": False}, "storage: needs enforce: true"),
+        ({"storage": [ROOK], "enforce": False}, "storage: .*enforce: false"),
         ({"storage": [ROOK], "hooks": {"afterMachine": [NOTIFY | {"name": "storage-rook"}]}}, "rename the hook"),
     ],
 )
@@ -69,7 +69,7 @@ def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mo
         ),
         (),
     ]
-    assert site.own_parameters(site.clusters[2]) == {}
+    assert site.own_parameters(site.clusters[2]).keys().isdisjoint({"storage", "hooks", "preconditions"})
     assert [hook.name for hook in site.hooks_in(Phase.AFTER_MACHINE)] == ["storage-rook", "storage-rook-second"]
     ends = [select_hook_names(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
     assert ends == [(), ("storage-rook",)]

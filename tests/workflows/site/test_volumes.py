@@ -20,10 +20,14 @@ def loaded(folder, **keys):
     return load(folder / "rollout.yaml")
 
 
-def test_all_volumes_turns_the_probe_on(tmp_path):
-    values = loaded(tmp_path).parameters_of("default", "homelab")
-    assert values["preconditions"] == "localVolumes"
-    assert values["allVolumes"] == "true"
+@pytest.mark.parametrize(
+    ("keys", "reads_volumes", "accounts_for_all"),
+    [({}, True, True), ({"allVolumes": False}, True, False), ({"localVolumes": False}, False, False)],
+)
+def test_volumes_are_guarded_unless_the_file_says_false(tmp_path, keys, reads_volumes, accounts_for_all):
+    values = loaded(tmp_path, preconditions=keys).parameters_of("default", "homelab")
+    assert ("localVolumes" in values["preconditions"].split(",")) == reads_volumes
+    assert (values.get("allVolumes") == "true") == accounts_for_all
 
 
 def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones(tmp_path):
@@ -49,8 +53,8 @@ def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones
         ({"volumes": [GUARDED]}, "check copies"),
         ({"volumes": [GUARDED], "clusters": [cluster(checks=CHECKS), cluster() | {"name": "lab"}]}, "cluster lab"),
         ({"volumes": [GUARDED], "clusters": [cluster(workers=[{"name": "w", "checks": CHECKS}])]}, "from its pool"),
-        ({"volumes": [NFS], "preconditions": {}}, "allVolumes"),
-        ({"clusters": [cluster(enforce=False, volumes=[NFS])]}, "needs enforce"),
+        ({"volumes": [NFS], "preconditions": {"allVolumes": False}}, "allVolumes"),
+        ({"clusters": [cluster(enforce=False, volumes=[NFS])]}, "enforce: false"),
         ({"preconditions": {"allVolumes": True, "localVolumes": False}}, "contradicts"),
     ],
 )
