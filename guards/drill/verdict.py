@@ -65,6 +65,10 @@ _SKIP_REASONS = {
 
 _EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200
+_SIDECAR_REMEDIES = (
+    safe_remedy("name a mirror of the image in preconditions.talosctl, export and sync"),
+    Remedy("to roll out without validating the Talos configuration, set that key to false", loss=Risk.SAFEGUARDS),
+)
 _EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
 """Matches Argo's message for a failed container, as in `main: Error (exit code 1): TEXT`, and captures the text."""
 
@@ -305,8 +309,10 @@ def _refused_run_finding(workflow: Object, failed_rows: list[DrillRow], paramete
 
     text = f"{summary}; this run granted no permit"
     if _is_sidecar_trial(parameters):
-        return Finding(rule="", text=text, remedies=tuple(remedies), gist=summary)
-    skip_trials = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
+        # This trial precedes preflight, so the run has evaluated no precondition.
+        others = inspection_remedy("list what else the run would lack", cli_hint("plan", name, namespace))
+        return Finding(rule="", text=text, remedies=(others, *remedies, *_SIDECAR_REMEDIES), gist=summary)
+    skip_trials = Remedy("to roll out without trials, set tryHooks: false", loss=Risk.SAFEGUARDS)
     return Finding(rule="hook", text=text, remedies=(*remedies, skip_trials), gist=summary)
 
 

@@ -24,6 +24,7 @@ from guards.core.workloads import (
     CrashingPod,
     Regression,
     RestartHistory,
+    WorkloadBaseline,
     WorkloadQueries,
     WorkloadReadings,
 )
@@ -34,6 +35,7 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.controllers import DAEMON_SET
+from guards.workloads.node_tests import MissingNodeTest, require_node_test
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.surveyor import Surveyor
 
@@ -158,11 +160,15 @@ class WorkloadMonitor:
             if self.clock.now() < previous.read_at + pause:
                 return
 
-        result = self._read(partial(read_node_baseline, node_name=node, tests_nodes=self.parameters.tests_nodes))
+        result = self._read(partial(_read_baseline, node=node, parameters=self.parameters))
         now = self.clock.now()
         if isinstance(result, Exception):
-            lacks_kubeconfig = isinstance(result, MissingKubeconfig)
-            reading = BaselineReading(read_at=now, error=describe_read_error(result), lacks_kubeconfig=lacks_kubeconfig)
+            reading = BaselineReading(
+                read_at=now,
+                error=describe_read_error(result),
+                lacks_kubeconfig=isinstance(result, MissingKubeconfig),
+                lacks_node_test=isinstance(result, MissingNodeTest),
+            )
         else:
             reading = BaselineReading(read_at=now, baseline=result)
 
@@ -172,6 +178,12 @@ class WorkloadMonitor:
 
     def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
         return read_cluster(self.session_factory, self.clock, evaluate)
+
+
+def _read_baseline(reader: WorkloadReader, node: str, parameters: Parameters) -> WorkloadBaseline:
+    if parameters.tests_nodes:
+        require_node_test(reader, parameters.waive)
+    return read_node_baseline(reader, node, tests_nodes=parameters.tests_nodes)
 
 
 def _compare(

@@ -5,6 +5,7 @@ wrong. The log is untrusted text.
 """
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -12,8 +13,9 @@ from guards.kube.errors import Invalid, NotFound, Unreachable
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, POD_TESTS, NodeTest, NodeTestResult
+from guards.shared.preconditions import is_waived
 from guards.workloads.pods import Pod
-from guards.workloads.reader import WorkloadView
+from guards.workloads.reader import WorkloadView, pods_of_controller
 
 _MAX_RESULT_AGE = timedelta(seconds=45)
 _LINE = re.compile(rf"\S+ (?P<test>{'|'.join(POD_TESTS)}) (?P<result>{'|'.join(NodeTestResult)})(?: (?P<detail>.*))?")
@@ -31,6 +33,10 @@ _FAILURES = {
 }
 
 
+class MissingNodeTest(NotFound):
+    """The node test is turned on, but runs on no Node."""
+
+
 @dataclass(frozen=True, slots=True)
 class NodeTestOutcome:
     result: NodeTestResult | None  # the newest; None if there is none, and `detail` then says why
@@ -43,6 +49,19 @@ _PASSED = NodeTestOutcome(NodeTestResult.PASS, passed_recently=True)
 
 def describe_failure(test: NodeTest, node_name: str) -> str:
     return _FAILURES[test].format(node_name)
+
+
+def require_node_test(view: WorkloadView, waivers: Collection[str]) -> None:
+    """Raise `MissingNodeTest` unless the test runs on some Node, or its DaemonSet is waived."""
+    if is_waived(waivers, "workload", f"{NAMESPACE}/{DAEMON_SET}"):
+        return
+    daemon_set = view.controller("DaemonSet", NAMESPACE, DAEMON_SET)
+    if daemon_set is None:
+        raise MissingNodeTest(f"DaemonSet {NAMESPACE}/{DAEMON_SET} does not exist")
+    if not daemon_set.ready_pods:
+        reasons = (pod.unhealthy_reason for pod in pods_of_controller(view, daemon_set))
+        reason = printable(next(filter(None, reasons), "it has created none"), _MAX_DETAIL_CHARS)
+        raise MissingNodeTest(f"{daemon_set} has no Ready pod: {reason}")
 
 
 def read_node_tests(view: WorkloadView, node_name: str) -> dict[NodeTest, NodeTestOutcome]:

@@ -17,7 +17,7 @@ from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import encode_hook_inputs
-from guards.shared.argo.trials import Trial, TrialMethod, encode_trials
+from guards.shared.argo.trials import SIDECAR_TRIAL, Trial, TrialMethod, encode_trials
 from guards.subcommand_parameters import VerdictParameters
 from workflows.drills.workflow import read_drill_rows
 
@@ -107,6 +107,16 @@ def test_only_a_trial_that_succeeded_passes(nodes: Any, code: Exit, said: str) -
     result = Argo(*nodes).verdict()
     assert result.exit == code, result
     assert said in result.sentence, result
+
+
+def test_talosctl_image_that_cannot_be_pulled_ends_the_run_with_its_cause_and_its_key() -> None:
+    trial = Trial(SIDECAR_TRIAL, "talosctl sidecar", TrialMethod.SIDECAR, 300)
+    pull = ("Failed", 'Failed to pull image "mirror/talosctl:v1": not found', "spec.containers{talosctl}")
+    argo = Argo(node(trial.template, "Pending", "ImagePullBackOff"), events=[pull])
+    result = argo.verdict(call=encode_hook_inputs({trial.name: {}}), trial=trial)
+    assert result.exit == Exit.REFUSED
+    for part in ("mirror/talosctl:v1", "preconditions.talosctl", "capi-rollout plan"):
+        assert part in result.sentence
 
 
 @pytest.mark.parametrize("nodes", [[], [node(TRIAL.template, "Running")], [node("try", "Succeeded") | {"inputs": {}}]])

@@ -87,10 +87,6 @@ def firewall_fails_a_test_on_all_nodes(lab):
     lab.apps.fail_test("resolver", everywhere)
 
 
-def node_test_is_absent(lab):
-    lab.apps.node_test.delete()
-
-
 BLEMISHES = {
     "start-up": pods_crash_while_a_node_starts,
     "elections": operators_lose_their_election,
@@ -104,7 +100,7 @@ BLEMISHES = {
     "local-disks": stateful_sets_wait_for_their_host,
     "firewall": firewall_fails_a_test_on_all_nodes,
 }
-ALONE = BLEMISHES | {"absent": node_test_is_absent}
+ALONE = dict(BLEMISHES)
 ALONE["elections-twice"] = partial(operators_lose_their_election, also_at_joins=True)
 ALONE |= {f"irregular-{seed}": irregularly(seed) for seed in range(1, 6)}
 

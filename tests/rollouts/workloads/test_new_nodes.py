@@ -95,13 +95,25 @@ def test_node_that_is_down_fails_no_other():
     assert "cannot reach other Nodes" not in run.log
 
 
-def test_absent_node_test_holds_nothing_and_is_named():
+def never_start(node_test):
+    node_test.stick()
+    node_test.delete_pods()
+
+
+@pytest.mark.parametrize("lose", [lambda node_test: node_test.delete(), never_start], ids=["absent", "no image"])
+def test_node_test_that_runs_nowhere_holds_the_first_machine_until_it_is_turned_off(lose):
+    lab = workers()
+    lose(lab.apps.node_test)
+    lab.run(30 * MINUTE)
+    lab.assert_held([], "capi-rollout connect", "nodeTest: false")
+    assert len(lab.urgent) == 1
+    lab.rerun(preconditions="workloads").succeeded()
+
+
+def test_waived_node_test_may_be_absent():
     lab = workers()
     lab.apps.node_test.delete()
-    run = lab.run()
-    run.succeeded()
-    assert re.search(r"(?i)node.test", run.log)
-    assert not lab.urgent
+    lab.run(waive=f"workload/{NAMESPACE}/node-test").succeeded()
 
 
 def test_node_test_that_is_not_turned_on_is_not_read():

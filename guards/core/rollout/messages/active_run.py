@@ -18,6 +18,8 @@ from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.gate import commands
+from guards.core.gate.conditions.preconditions import is_precondition_wait
+from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.hosts.advice import urgent_spare_host_findings
@@ -52,7 +54,7 @@ from guards.core.rollout.tracking.attention import (
 from guards.core.rollout.tracking.completion import summarize_unavailable
 from guards.core.rollout.tracking.progress import last_progress_if_stalled
 from guards.core.rounds import describe_suspected_hooks
-from guards.core.verdict import Finding, Verdict, collect_remedies, prepend_remedies
+from guards.core.verdict import Finding, Verdict, Wait, collect_remedies, prepend_remedies
 from guards.core.wording import join_truncated, with_causes
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -161,17 +163,41 @@ def _overdue_messages(poll: Poll) -> Iterator[Message]:
     """Yield a daily reminder for each delay of the rollout that needs an operator's attention."""
     since = poll.run_state.held_since
     days = held_duration(poll) // REMINDER_INTERVAL
-    for wait in overdue_waits(poll):
-        topic = wait.key if wait.urgent else "held"
-        if pages_separately(poll, wait):
-            topic = cause_of(wait)
-        key = f"{topic} {since} {days}"
+    requirements = _missing_requirements(poll)
+    overdue = overdue_waits(poll)
+    if overdue_requirements := [wait for wait in overdue if wait in requirements]:
+        # Each failure is news, but a further read that fails is not, because the first message has listed it.
+        failures = [wait for wait in overdue_requirements if not wait.is_failed_read]
+        first_failed_read = [wait for wait in overdue_requirements if wait.is_failed_read][:1]
+        topics = " ".join(_topic_of(poll, wait) for wait in (*failures, *first_failed_read))
+        causes = [_with_overdue_remedies(poll, wait) for wait in requirements]
+        yield urgent_message(poll, f"{topics} {since} {days}", *causes, lead=_describe_held_since(poll))
+
+    for wait in overdue:
+        if wait in requirements:
+            continue
+        key = f"{_topic_of(poll, wait)} {since} {days}"
         # Notify again if the rollout is still stuck after a machine has come or gone.
         if wait.rule == "deadlock":
             key += f" {sorted(machine.uid for machine in poll.snapshot.machines)}"
-        remedies = remedies_for_wait(poll, wait) or (commands.explain_remedy(poll),)
-        cause = replace(wait, remedies=remedies).finding
-        yield urgent_message(poll, key, cause, lead=_describe_held_since(poll))
+        yield urgent_message(poll, key, _with_overdue_remedies(poll, wait), lead=_describe_held_since(poll))
+
+
+def _missing_requirements(poll: Poll) -> list[Wait]:
+    """Return all that the preconditions wait for, if one lacks access or a tool. These waits share one message."""
+    waits = [wait for wait in poll.run_state.waits if is_precondition_wait(wait) or is_baseline_unreadable(wait)]
+    return waits if any(wait.is_failed_read for wait in waits) else []
+
+
+def _topic_of(poll: Poll, wait: Wait) -> str:
+    if pages_separately(poll, wait):
+        return cause_of(wait)
+    return wait.key if wait.urgent else "held"
+
+
+def _with_overdue_remedies(poll: Poll, wait: Wait) -> Finding:
+    remedies = remedies_for_wait(poll, wait) or (commands.explain_remedy(poll),)
+    return replace(wait, remedies=remedies).finding
 
 
 def _stuck_deletion_messages(poll: Poll) -> Iterator[Message]:
