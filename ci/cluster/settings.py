@@ -7,6 +7,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent
+SITE = HERE / "site/rollout.yaml"
+"""The config file from which those of the labs are derived."""
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "capi-rollout"
 """The cache folder for binaries, images and rendered manifests, shared between runs and clones."""
 BIN = Path(os.environ.get("CLUSTER_BIN") or CACHE / "bin")

@@ -15,7 +15,7 @@ from ci.cluster.edits import client, schemas
 from ci.cluster.edits.client import Object
 from ci.cluster.edits.generate import BASELINES, baseline
 from ci.cluster.edits.values import Schema
-from ci.cluster.settings import ROOT
+from ci.cluster.settings import ROOT, SITE
 
 NAMESPACE = "edits"
 OTHER = "one"
@@ -130,7 +130,7 @@ def gate() -> str:
     ]
     with tempfile.TemporaryDirectory() as folder:
         config = Path(folder, "rollout.yaml")
-        config.write_text(json.dumps({"image": {"tag": "0.2.0"}, "enforce": True, "clusters": clusters}))
+        config.write_text(json.dumps(yaml.safe_load(SITE.read_text()) | {"clusters": clusters}))
         command = [sys.executable, "-m", "workflows", "export", "--site", str(config)]
         subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
         exported = Path(folder, "overlay/management/capi-rollout")

@@ -17,7 +17,7 @@ from ci.cluster.kind import cluster as kind
 from ci.cluster.kind import docker, pulled
 from ci.cluster.kind.offline import registry
 from ci.cluster.processes import say
-from ci.cluster.settings import KIND, ClusterError
+from ci.cluster.settings import KIND, SITE, ClusterError
 from guards import __version__
 
 HERE = Path(__file__).parent
@@ -128,11 +128,9 @@ def site(name: str) -> dict[str, object]:
     Its Workflows run in the cluster's own namespace.
     """
     infrastructure = {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"}
-    return {
+    return yaml.safe_load(SITE.read_text()) | {
         "image": {"tag": __version__},
-        "enforce": True,
         "controlPlaneProvider": "kubeadm",
         "argo": {"namespace": name},
         "clusters": [{"name": name, "namespace": name, "infrastructure": infrastructure}],
-        "events": {"enabled": False},
     }

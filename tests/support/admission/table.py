@@ -348,7 +348,7 @@ _add(
         "scaling up": Case(FULL, Scale(4, desired=4)),
         "unfilled replica": Case(machine_set("unfilled", counts={"replicas": 2}), SHRINK),
         "pool that is not held": Case(machine_set("cloud", ("MachineDeployment", "cloud"), counts=FULL.counts), SHRINK),
-        "neighbour with protect: true": Case(machine_set("b-full", cluster="b", counts=FULL.counts), SHRINK),
+        "neighbour with protect: false": Case(machine_set("b-full", cluster="b", counts=FULL.counts), SHRINK),
     },
     "strict: ",
     on=Installation(holds=True),

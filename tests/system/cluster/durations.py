@@ -17,7 +17,7 @@ def group_of(item: pytest.Item) -> str:
     if item.get_closest_marker("plays"):
         return "stage"
     module = item.path.relative_to(HERE).with_suffix("").as_posix()
-    if "new_lab" in item.fixturenames:  # its lab is its own
+    if {"new_lab", "earlier_lab"} & set(item.fixturenames):  # its lab is its own
         return f"{module}:{item.name}".replace("[", "-").replace("]", "")  # xdist ignores a group name with a bracket
     return module
 

@@ -4,6 +4,22 @@ argo:
 image:
   name: ghcr.io/capi-rollout/guards
   tag: "0.2.0"
+controlPlaneProvider: talos
+# Each scenario turns on the safeguards that it tests.
+enforce: false
+protect: false
+tryHooks: false
+backstop: false
+preconditions:
+  references: false
+  talosctl: false
+  hosts: false
+  images: false
+  disruptionBudgets: false
+  localVolumes: false
+  allVolumes: false
+  workloads: false
+  nodeTest: false
 clusters:
   - name: homelab
     namespace: default

@@ -26,6 +26,7 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.local_volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
 from tests.support.connect.sites import SCALE, check, config, hooks
+from tests.support.site import without_safeguards
 from tests.system.cluster.support.crds import schemaless
 from tests.system.cluster.support.management import wait_for
 from tests.system.cluster.support.private_api import issuing_tokens, private_api
@@ -75,7 +76,7 @@ class Lab:
     tokens: set[str] = field(default_factory=set)
 
     def connect(self, *words: str, **keys: Any) -> str:
-        self.site.write_text(yaml.safe_dump(config(**keys)))
+        self.site.write_text(yaml.safe_dump(without_safeguards(config(**keys))))
         given = ["--debug", "connect", "--kubeconfig", str(self.management), "--site", str(self.site), *words]
         result = CliRunner().invoke(app, given, catch_exceptions=False)
         self.printed += result.output

@@ -11,14 +11,14 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 from threading import Event, Thread
 
 import pytest
 import yaml
 
-from ci.cluster import images, network, pods
-from ci.cluster.settings import pins
+from ci.cluster import network
 from ci.image import debian
 from tests.support import registry
 from tests.support.export.examples import blocks, commands
@@ -32,6 +32,7 @@ from tests.system.cluster.support.credentials import talosconfig
 from tests.system.cluster.support.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
 from tests.system.cluster.support.interrupted import (
     assert_commit_stays_stopped,
+    commit_and_trigger,
     revert_a_bad_release,
     stop_a_rollout,
     submit,
@@ -40,6 +41,7 @@ from tests.system.cluster.support.interrupted import (
 )
 from tests.system.cluster.support.management import Management, Run, played_well, wait_for
 from tests.system.cluster.support.stand_in import stand_in
+from tests.system.cluster.support.talosctl import provide_talosctl
 from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
 from workflows.site import load
@@ -57,6 +59,15 @@ OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,w
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 WORKERS = (WEB, "worker-2", "worker-3", "worker-4")
 HOMELAB = {CP: 3} | dict.fromkeys(WORKERS, 1)
+HANDWRITTEN = """\
+image: {image}
+clusters:
+  - {{name: {cluster}, namespace: {namespace}}}
+
+argo: {{namespace: {namespace}}}  # other tests use the namespace argo
+preconditions: {{images: false}}  # the lab reaches no registry
+hosts: {{rebootFreed: true}}  # and its hosts have no BMC
+"""
 
 
 @dataclass(frozen=True)
@@ -101,14 +112,6 @@ def another_installation(management: Management) -> Iterator[None]:
     management.kubectl("-n", head["namespace"], "delete", "rolloutpermit", head["name"])  # fails if it is gone
 
 
-def provide_talosctl(config: Path) -> None:
-    """Give the local talosctl image the published name that the config file uses."""
-    if image := load(config).preconditions.talosctl:
-        pods.import_images([images.talosctl_archive()])
-        local = f"{images.TALOSCTL}:{pins()['TALOSCTL_VERSION']}"
-        subprocess.run([*pods.CTR, "images", "tag", "--force", local, image.reference], check=True)
-
-
 def inventory(management: Management, namespace: str, workload: Path) -> set[str]:
     listed = management.kubectl("get", OURS, "-n", namespace, "-o", "name").split()
     found = {each for each in listed if "capi-" in each and (namespace in each or not each.startswith(("clus", "val")))}
@@ -150,11 +153,11 @@ def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc
             stop_a_rollout(user.shell, lab, bus_namespace)
             hosts |= hosts_of_machines(lab)
 
-            with periodic_resync(lab):
+            with periodic_resync(lab, *WORKERS):
                 assert_commit_stays_stopped(lab, 2, *WORKERS, CP)
                 start = submit_and_cut_power if power == "power_cut" else submit
                 follow(user, lab, start(user.shell, lab))
-            assert_replaced_one_by_one(lab, hosts)
+            assert_replaced_one_by_one(lab, hosts, HOMELAB, 2)
 
             user.shell("capi-rollout uninstall --yes", gitops)
             assert inventory(management, namespace, workload) == before | {"secret/capi-rollout-talos"}
@@ -163,6 +166,42 @@ def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc
     start_argo_events(management)
     with another_installation(management):
         played_well(play)
+
+
+@pytest.mark.deep
+def test_with_a_handwritten_file_one_commit_replaces_every_slow_machine_in_turn(
+    management: Management, user: User, tmp_path: Path
+) -> None:
+    pools = {CP: 3, WEB: 2}
+    start_argo_events(management)
+    with (
+        another_installation(management),
+        homelab(management, pools, tmp_path / "workload") as (namespace, _),
+        private_bus(management, namespace, tmp_path) as nats,
+        judging(management.api, namespace, CLUSTER) as judge,
+        ExitStack() as stack,
+    ):
+        (gitops := tmp_path / "gitops").mkdir()
+        lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, nudges=False)
+        stack.callback(lambda: print(*lab.evidence(), sep="\n"))
+        hosts, image = hosts_of_machines(lab), parse_image_reference(user.image).model_dump_json()
+        Event().wait(60)  # the delay also applies to existing Nodes that are younger
+        lab.annotate("clusters", CLUSTER, "lab.talos/node-ready", "60s")
+
+        lab.site.write_text(HANDWRITTEN.format(image=image, cluster=CLUSTER, namespace=namespace))
+        user.shell.variables.update(NS=namespace, CLUSTER=CLUSTER)
+        store_talos_credential(user, lab)
+        user.shell("capi-rollout install --apply --yes", gitops)
+        provide_talosctl(gitops)
+        connect_trigger(management, namespace, nats)
+        lab.finish(triggered_run(lab))
+
+        with periodic_resync(lab, WEB):
+            follow(user, lab, commit_and_trigger(lab, 1, WEB, CP))
+        assert_replaced_one_by_one(lab, hosts, pools, 1)
+        removals = [departure.at for departure in lab.seen.departures]
+        assert min(later - earlier for earlier, later in pairwise(removals)) > 60
+        user.shell("capi-rollout uninstall --yes", gitops)
 
 
 @pytest.mark.deep
@@ -268,7 +307,7 @@ def install(user: User, lab: Lab, flags: str) -> str:
     user.shell("git init --quiet && git config user.name Test && git config user.email test@example.org", folder)
     done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", folder)
     assert yaml.safe_load(lab.site.read_text())["image"] == parse_image_reference(user.image).model_dump()
-    provide_talosctl(lab.site)
+    provide_talosctl(folder)
     return done.stderr
 
 
@@ -282,7 +321,7 @@ def store_talos_credential(user: User, lab: Lab) -> None:
 def go_unattended(user: User, lab: Lab, bus_namespace: str = "") -> None:
     """Add the two settings that `install` leaves to the user, repeat it, and commit."""
     config = yaml.safe_load(lab.site.read_text())
-    del config["preconditions"]["images"]  # it would ask public registries, to which the cluster has no route
+    config["preconditions"] = {"images": False}  # it would ask public registries, to which the cluster has no route
     config |= yaml.safe_load(REBOOT_FREED)
     if bus_namespace:
         config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
@@ -303,7 +342,7 @@ def another_namespace(management: Management, name: str) -> Iterator[str]:
 
 
 @contextmanager
-def periodic_resync(lab: Lab) -> Iterator[None]:
+def periodic_resync(lab: Lab, *pools: str) -> Iterator[None]:
     """Stand in for the sync period that `install` gives the core controller, which all tests share here.
 
     Like that resync, this ends the back-off of the MachineDeployments on a timer, and knows nothing of the run.
@@ -314,7 +353,7 @@ def periodic_resync(lab: Lab) -> Iterator[None]:
         count = 0
         while not done.wait(15):
             count += 1
-            for pool in WORKERS:
+            for pool in pools:
                 lab.annotate("machinedeployments", pool, "test/resync", str(count))
 
     timer = Thread(target=resync)
@@ -346,10 +385,10 @@ def follow(user: User, lab: Lab, run: Run) -> None:
     assert {step["script"]["image"] for step in templates if "script" in step} == {user.image}
 
 
-def assert_replaced_one_by_one(lab: Lab, before: dict[str, Host]) -> None:
-    assert lab.seen.violations(order=(CP, *WORKERS)) == []
+def assert_replaced_one_by_one(lab: Lab, before: dict[str, Host], pools: dict[str, int], revision: int) -> None:
+    assert lab.seen.violations(order=tuple(pools)) == []
     assert sorted(departure.machine for departure in lab.seen.departures) == sorted(before)
-    assert {pool: lab.available(pool, 2) for pool in HOMELAB} == HOMELAB
+    assert {pool: lab.available(pool, revision) for pool in pools} == pools
     assert set(hosts_of_machines(lab).values()) == set(before.values())
 
     reboots = {}

@@ -9,24 +9,27 @@ from ci.cluster.gitops import NAMESPACE
 from tests.system.cluster.support.management import Management, Object, wait_for
 
 
+def application(repository: Path, folder: str) -> Object:
+    source = {"repoURL": repository.as_uri(), "targetRevision": "HEAD", "path": f"overlay/management/{folder}"}
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Application",
+        "metadata": {"name": folder, "namespace": NAMESPACE},
+        "spec": {
+            "project": "default",
+            "destination": {"server": "https://kubernetes.default.svc"},
+            "source": source,
+            "syncPolicy": {"automated": {"prune": True, "selfHeal": True}},
+        },
+    }
+
+
 @dataclass(frozen=True)
 class ArgoCd:
     management: Management
 
     def add(self, repository: Path, folder: str) -> None:
-        source = {"repoURL": repository.as_uri(), "targetRevision": "HEAD", "path": f"overlay/management/{folder}"}
-        application = {
-            "apiVersion": "argoproj.io/v1alpha1",
-            "kind": "Application",
-            "metadata": {"name": folder, "namespace": NAMESPACE},
-            "spec": {
-                "project": "default",
-                "destination": {"server": "https://kubernetes.default.svc"},
-                "source": source,
-                "syncPolicy": {"automated": {"prune": True, "selfHeal": True}},
-            },
-        }
-        self.management.apply(json.dumps(application))
+        self.management.apply(json.dumps(application(repository, folder)))
 
     def remove_all(self) -> None:
         """Delete all Applications. They have no finalizer, so their objects stay."""

@@ -1,6 +1,7 @@
 """Fill a new GitOps repository, and let Argo CD or Flux create the orchestrator and a Talos cluster from it."""
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 from threading import Event
 
@@ -9,6 +10,7 @@ import yaml
 from ci.cluster import gitops
 from ci.cluster.lab import manifest
 from tests.support.export.examples import CREATE_APPLICATIONS, EXAMPLES, PATCH_HEALTH_CHECKS
+from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, ENDED, WEB
 from tests.system.cluster.gate.support.verdict import is_available
 from tests.system.cluster.support.labs import without_surplus
@@ -36,17 +38,22 @@ def config(namespace: str, image: str) -> Object:
         "workers": [pools[WEB]],
         "infrastructure": yaml.safe_load(SITE.read_text())["clusters"][0]["infrastructure"],
     }
-    return {
+    gate_alone = {
         "enforce": True,
+        "controlPlaneProvider": "talos",
         "argo": {"namespace": namespace},
         "image": {"name": name, "tag": tag},
         "defaults": {"version": "v1.35.0", "talosVersion": "v1.12"},
         "clusters": [cluster],
     }
+    return without_safeguards(gate_alone)
 
 
-def install(management: Management, repository: Repository, namespace: str) -> None:
-    """Let Argo CD install the orchestrator in `namespace` as in docs/install.md, and create the config's clusters."""
+def install(management: Management, repository: Repository, namespace: str, folders: Sequence[str] = ()) -> None:
+    """Let Argo CD install the orchestrator in `namespace` as in docs/install.md, and create the config's clusters.
+
+    With `folders`, their Applications take the place of the page's, and are not in git.
+    """
     clusters = {each["name"]: each["namespace"] for each in repository.config["clusters"]}
     repository.shell("git init --quiet")
     repository.export()
@@ -58,8 +65,9 @@ def install(management: Management, repository: Repository, namespace: str) -> N
     argocd.sync(revision)
     for name, place in clusters.items():
         management.run("talos-lab", "secrets", "--cluster", name, "--namespace", place)
-    repository.shell(CREATE_APPLICATIONS, REPO=repository.path.as_uri())
-    for name in clusters:
+    if not folders:
+        repository.shell(CREATE_APPLICATIONS, REPO=repository.path.as_uri())
+    for name in (*folders, *clusters):
         argocd.add(repository.path, name)
     argocd.sync(revision)
     for name, place in clusters.items():

@@ -55,9 +55,9 @@ def drop_cluster(repository: Repository, namespace: str) -> None:
     repository.export()
 
 
-def remove_keys(repository: Repository) -> None:
+def remove_gate(repository: Repository) -> None:
     """Do the first step of the documented uninstall."""
-    del repository.config["enforce"], repository.config["protect"]
+    repository.config.update(enforce=False, protect=False)
     repository.export()
 
 
@@ -108,7 +108,7 @@ def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site
 
     protect()
     with removing_no_machine(lab):
-        remove_keys(repository)
+        remove_gate(repository)
         assert is_refused(repository) == [False, False]
         site.publish()
         assert provision.admission_objects(lab.management, lab.namespace) == []
@@ -133,7 +133,7 @@ def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site
     wait_for("Argo CD to see the commit", lambda: argocd.statuses()[CLUSTER]["sync"]["revision"] == revision)
     delete_cluster(lab, repository)
 
-    remove_keys(repository)
+    remove_gate(repository)
     drop_namespace(repository)
     assert is_refused(repository) == [False, False]
     push()
@@ -184,7 +184,7 @@ def test_flux_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(
 
         protect()
         with removing_no_machine(lab):
-            remove_keys(repository)
+            remove_gate(repository)
             push("capi-rollout")
             assert provision.admission_objects(management, namespace) == []
         protect()
@@ -202,7 +202,7 @@ def test_flux_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(
         push(CLUSTER)  # the documented Kustomization does not prune
         delete_cluster(lab, repository)
 
-    remove_keys(repository)
+    remove_gate(repository)
     drop_namespace(repository)
     assert is_refused(repository) == [False, False]
     push()

@@ -24,6 +24,8 @@ import yaml
 from ci.cluster.kind.cluster import STEP_IMAGE
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import KIND, ROOT, environment
+from tests.support.site import SAFEGUARDS_OFF
+from workflows.init.image import parse_image_reference
 
 T = TypeVar("T")
 Object = dict[str, Any]
@@ -104,7 +106,7 @@ class Lab:
         """Add these settings to the test cluster's entry in rollout.yaml, export the manifests and apply them."""
         site = nodes.site(self.name)
         site["clusters"][0].update(settings)
-        site |= {"preconditions": {"references": True}} if references else {}
+        site["preconditions"]["references"] = references
         (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
         assert self.shell("capi-rollout export").wait() == 0
         overlay = self.folder / "overlay/management"
@@ -126,17 +128,18 @@ class Lab:
         threading.Event().wait(5)  # the API server enforces deleted policies for up to a second more
 
     def guard(self, storage: str, *lines: str) -> None:
-        """Set the gate up as a new user would, with this one `storage` entry and these other lines in rollout.yaml."""
+        """Install the default safeguards, with this one `storage` entry and these other lines in rollout.yaml."""
+        site = {key: value for key, value in nodes.site(self.name).items() if key not in SAFEGUARDS_OFF}
+        site["backstop"] = False  # the tests decide when a run starts
+        site["preconditions"] = {"images": False}  # it would contact public registries
+        site |= {"image": parse_image_reference(STEP_IMAGE).model_dump(), "bundle": True}
+        site |= yaml.safe_load("\n".join((f"storage: [{storage}]", *lines)))
+        (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
         for command in (
-            "rm rollout.yaml",
-            f"capi-rollout init --cluster {self.name} --namespace {self.name} --image {STEP_IMAGE} --install-crd",
-            # `init` leaves a cluster with a single control-plane machine in watch mode, but its workers can be gated.
-            "sed -i '/enforce: false/d; s/^protect: false/protect: strict/' rollout.yaml",
-            "sed -i '/^backstop:/d' rollout.yaml",  # the tests decide when a run starts
-            "sed -i '/^  images: true/d' rollout.yaml",  # it would contact public registries
-            *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
             "capi-rollout connect --yes",
             "capi-rollout export",
+            "kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml",
+            "kubectl wait --for=condition=Established crd/rolloutpermits.capi-rollout.github.io",
             "kubectl apply -k overlay/install",
         ):
             assert self.shell(command).wait() == 0

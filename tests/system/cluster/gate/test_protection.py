@@ -1,4 +1,4 @@
-"""Tests that `protect: true` rejects deleting a pool or scaling it down too far, with the real controllers."""
+"""Tests that `protect` rejects deleting a pool or scaling it down too far, with the real controllers."""
 
 import json
 import shlex
@@ -17,13 +17,13 @@ pytestmark = pytest.mark.cluster("capi")
 
 @pytest.fixture
 def settings(management: Management) -> Object:
-    """Return settings with `protect: true`.
+    """Return settings with `protect`.
 
     If Cluster API runs outside a pod, set `clusterApiUser` to the tests' user, which it shares.
     """
     if management.list("pods", "capi-system"):
-        return {"protect": True}
-    return {"protect": True, "clusterApiUser": whoami(management)}
+        return {"protect": "strict"}
+    return {"protect": "strict", "clusterApiUser": whoami(management)}
 
 
 def sync(lab: Lab, *arguments: str) -> subprocess.CompletedProcess[str]:
@@ -53,7 +53,9 @@ def accept(lab: Lab, *arguments: str) -> None:
 
 def delete_cluster(lab: Lab) -> None:
     assert lab.seen.status.get("overrides", {}) == {}
-    accept(lab, "delete", "cluster", CLUSTER, "--wait=false")
+    delete = "delete", "cluster", CLUSTER, "--wait=false"
+    lab.execute(rejection(lab, *delete).partition("To allow it: ")[2])
+    accept(lab, *delete)
     kinds = f"clusters,{lab.control_planes},machinedeployments,machinesets,machines"
     wait_for("the Cluster and its pools to be deleted", lambda: not lab.kubectl("get", kinds, "-o", "name"), 150, 2)
 

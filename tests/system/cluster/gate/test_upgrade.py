@@ -1,136 +1,162 @@
-"""Tests of upgrading capi-rollout in the middle of a rollout.
+"""An upgrade of capi-rollout replaces no machine and starts no rollout, although it turns on every safeguard.
 
-The earlier release runs in real pods.
+The earlier release, whose defaults had none, runs in real pods. Each cluster is connected before the backstop's pass,
+so that nothing but the lack of a request holds its machines.
 """
 
 import json
 import shutil
-from dataclasses import replace
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
 
 import pytest
+import yaml
 
-from ci.cluster import network, pods
-from ci.image.build import build
+from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.faults import permits_unused
-from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab
-from tests.system.cluster.gate.support.provision import apply_export
-from tests.system.cluster.gate.support.storage import CHECKED, set_storage
-from tests.system.cluster.stuck_machines.disturbed import kill_step
-from tests.system.cluster.support.earlier_release import LATEST, WITHOUT_EXPIRY, Release, extracted
-from tests.system.cluster.support.management import Management, Object, Run
+from tests.system.cluster.gate.support.judge import judging
+from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
+from tests.system.cluster.gate.support.provision import apply_export, without_installation
+from tests.system.cluster.support.earlier_release import WITHOUT_SAFE_DEFAULTS, Release, extracted
+from tests.system.cluster.support.interrupted import (
+    assert_commit_stays_stopped,
+    commit_and_trigger,
+    run_names,
+    triggered_run,
+)
+from tests.system.cluster.support.management import SITE, Management, Run, wait_for
+from tests.system.cluster.support.stand_in import stand_in
+from tests.system.cluster.support.talosctl import provide_talosctl
+from tests.system.cluster.support.trigger import pass_of_the_backstop
+from workflows.manifests.admission import objects
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
-POLICY = "ValidatingAdmissionPolicy"
+pytestmark = [pytest.mark.cluster("events"), pytest.mark.deep]
+
+POOLS = {CP: 3, WEB: 1}
 
 
-def install(lab: Lab, release: Release) -> dict[str, Object]:
-    """Install an earlier capi-rollout release for the test cluster, but keep the current CRD, which all tests share.
+@dataclass(frozen=True)
+class Earlier:
+    """A cluster under the earlier release."""
 
-    test_gate_upgrade.py covers the earlier CRD.
+    lab: Lab
+    release: Release
+    connection: tuple[str, ...]
+    """The flags by which `connect` reaches the workload cluster."""
+
+    def cli(self, *arguments: str) -> None:
+        self.lab.management.run(*self.release.python, "-m", "workflows", *arguments, "--site", str(self.lab.site))
+
+    def upgrade(self) -> None:
+        """Upgrade as the changelog says. The only edit of the file is the opt-out for the lack of a registry."""
+        lab = self.lab
+        lab.site.write_text(lab.site.read_text() + "preconditions: {images: false}\n")
+        shutil.rmtree(lab.site.parent / "overlay/management/pinned")
+        exported = lab.management.workflows("export", "--site", str(lab.site))
+        print(exported.stdout, exported.stderr)
+        assert exported.returncode == 0
+        assert "capi-rollout connect" in exported.stdout + exported.stderr
+        provide_talosctl(lab.site.parent)
+        apply_export(lab.management, lab.site)
+        lab.cli("connect", *self.connection, "--yes")
+        wait_for("the gate", lambda: gate_is_live(lab), 60, 5)
+
+
+def gate_is_live(lab: Lab) -> bool:
+    rows = json.loads(lab.management.workflows("doctor", "--site", str(lab.site), "-o", "json").stdout)["checks"]
+    return [row["result"] for row in rows if row["check"] == "admission-gate"] == ["good"]
+
+
+@pytest.fixture
+def earlier_lab(management: Management, tmp_path: Path) -> Iterator[Callable[..., Earlier]]:
+    """Provide a factory that installs the earlier release, from a file with only its required keys and the given ones.
+
+    Without `triggered`, Argo Events has no EventBus, so its events are lost.
     """
-    with network.outside():
-        image = build(release.tree)
-    pods.import_images([image.archive])
-    site = shutil.copy(lab.site, release.tree / "rollout.yaml")
-    release.export(site)
-    return apply_export(replace(lab.management, image=image.reference), site, with_crd=False)
+    (tree := tmp_path / "release").mkdir()
+    release = extracted(tree, WITHOUT_SAFE_DEFAULTS)
+    start_argo_events(management)
+    management.apply(json.dumps(objects.build_crd()))  # all tests share it, and the judge watches it
+    management.kubectl("wait", "--for=condition=Established", f"crd/{objects.build_crd()['metadata']['name']}")
+
+    def install(*, triggered: bool, **keys: object) -> Earlier:
+        image = release.step_image()
+        namespace = stack.enter_context(without_installation(management, POOLS))
+        workload, server = stack.enter_context(stand_in(management, namespace, tmp_path / "workload"))
+        shared, site = yaml.safe_load(SITE.read_text()), tmp_path / "rollout.yaml"
+        cluster = {"name": CLUSTER, "namespace": namespace, "infrastructure": shared["clusters"][0]["infrastructure"]}
+        config = {"image": shared["image"], "argo": {"namespace": namespace}, "clusters": [cluster]}
+        site.write_text(yaml.safe_dump(config | keys))
+        release.export(site)
+        exported = apply_export(replace(management, image=image), site, with_crd=False)
+
+        lab = Lab(
+            management, namespace, site, exported, stack.enter_context(judging(management.api, namespace, CLUSTER))
+        )
+        stack.callback(lambda: print(*lab.evidence(), sep="\n"))
+        if triggered:
+            stack.enter_context(event_bus(management, namespace, tmp_path))
+            lab.finish(triggered_run(lab))
+        if keys.get("enforce"):
+            wait_for("the earlier gate", lambda: "up-to-date" in lab.cli("status", "-o", "json"), 60, 5)
+        return Earlier(lab, release, ("--server", server, "--workload-kubeconfig", str(workload)))
+
+    with ExitStack() as stack:
+        yield install
 
 
-def submit(lab: Lab, release: Release) -> Run:
-    command = "-m", "workflows", "submit", "--site", "rollout.yaml", "--scope", "workers", "-o", "name"
-    name = lab.management.run(*release.python, *command).stdout.strip().split("/")[-1]
-    return Run(lab.management, name, lab.namespace)
-
-
-def upgrade(lab: Lab) -> None:
-    shutil.rmtree(lab.site.parent / "overlay/management/pinned")
-    apply_export(lab.management, lab.site)
-
-
-def replace_one_and_hold(lab: Lab, run: Run, count: int) -> None:
-    set_storage(lab, "ok")
-    lab.until(run, "a departure", lambda: len(lab.seen.departures) == count)
-    set_storage(lab, f"rebuilding-{count}")
-    lab.until(run, "the replacement", lambda: lab.available(WEB, 1) == count)
-    lab.reported(run, f"rebuilding-{count}")
-
-
-def test_rollout_blocked_by_a_health_check_can_be_completed_after_this_tool_is_upgraded(
-    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory
-) -> None:
-    release = extracted(tmp_path_factory.mktemp("release"))
-    lab = new_lab({CP: 1, WEB: 3}, settings=CHECKED)
-    earlier = install(lab, release)
-    lab.commit(1, WEB)
-    old_run = submit(lab, release)
-    replace_one_and_hold(lab, old_run, 1)
-
-    upgrade(lab)  # a running Workflow keeps its template and image
+def assert_nothing_goes(lab: Lab) -> None:
+    """Let the backstop pass, and let any run end that it or a repeated event has started."""
+    grants = len(lab.seen.grants)
+    print(pass_of_the_backstop(lab.management, lab.namespace))
+    for name in run_names(lab):
+        Run(lab.management, name, lab.namespace).ended(120)
     lab.assert_held()
-    replace_one_and_hold(lab, old_run, 2)
-    assert "roster" not in lab.seen.status
-    lab.cli("stop")
-    assert old_run.ended().phase == "Failed"
-
-    lab.management.apply(json.dumps(earlier[POLICY]))
-    refused = lab.submit("workers")
-    lab.finish(refused, 3, "gate")
-    assert "earlier release" in refused.message
-    lab.management.apply(json.dumps(lab.exported[POLICY]))
-
-    run = lab.submit("workers")
-    lab.until(run, "a record", lambda: lab.seen.replacements)
-    lab.reported(run, "rebuilding-2")
-    lab.assert_held()
-    (record,) = lab.seen.replacements.values()
-    assert (record["cause"], record["successor"], len(lab.seen.grants)) == ("inferred", lab.machines(WEB)[-1], 2)
-
-    set_storage(lab, "ok")
-    lab.finish(run)
-    assert lab.seen.violations() == []
-    assert (lab.available(WEB, 1), lab.seen.replacements) == (3, {})
+    assert (lab.seen.grants[grants:], lab.seen.departures) == ([], [])
 
 
-@pytest.mark.parametrize("commit", [WITHOUT_EXPIRY, LATEST])
-def test_run_with_hooks_that_an_earlier_release_started_finishes_after_the_upgrade(
-    commit: str, new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory, management: Management
-) -> None:
-    release = extracted(tmp_path_factory.mktemp("release"), commit)
-    note = {"name": "note", "container": {"image": management.image, "command": ["python", "-c", "print('noted')"]}}
-    lab = new_lab({CP: 1, WEB: 2}, settings={"hooks": {"beforeMachine": [note], "afterMachine": [note]}})
-    install(lab, release)
+def assert_submit_replaces(lab: Lab, pool: str, revision: int) -> None:
+    lab.finish(lab.submit())
+    assert lab.seen.violations(order=(pool,)) == []
+    assert len(lab.seen.departures) == lab.available(pool, revision) == POOLS[pool]
+
+
+def test_cluster_in_watch_mode_by_default_gains_the_gate(earlier_lab: Callable[..., Earlier]) -> None:
+    earlier = earlier_lab(triggered=True)
+    lab = earlier.lab
+    assert "RolloutPermit" not in lab.exported
+
+    earlier.upgrade()
     lab.commit(1, WEB)
-    run = submit(lab, release)
-    lab.until(run, "a departure", lambda: lab.seen.departures, 300)
-    upgrade(lab)
-    lab.finish(run)
-    assert (lab.seen.violations(), lab.log(run).count("noted")) == ([], 4)
-    assert json.loads(lab.cli("report", "-o", "json"))["run"]["replaced"] == 2
+    assert_nothing_goes(lab)
+    assert_submit_replaces(lab, WEB, 1)
 
 
-def test_permit_that_is_unused_during_the_upgrade_stays_valid_and_gets_an_expiry_from_the_next_run(
-    new_lab: NewLab, tmp_path_factory: pytest.TempPathFactory
-) -> None:
-    release = extracted(tmp_path_factory.mktemp("release"), WITHOUT_EXPIRY)
-    lab = new_lab({CP: 1, WEB: 3})
-    install(lab, release)
+def test_new_backstop_does_not_start_a_commit_that_was_held_before_it(earlier_lab: Callable[..., Earlier]) -> None:
+    earlier = earlier_lab(triggered=False, enforce=True)
+    lab = earlier.lab
+    assert "CronWorkflow" not in lab.exported
+    lab.commit(1, CP)
+    lab.assert_held(5)
+
+    earlier.upgrade()
+    assert_nothing_goes(lab)
+    assert_nothing_goes(lab)  # the first pass has left a record
+    assert_submit_replaces(lab, CP, 1)
+
+
+def test_stop_that_a_commit_would_have_ended_lasts_until_submit(earlier_lab: Callable[..., Earlier]) -> None:
+    earlier = earlier_lab(triggered=True, enforce=True)
+    lab = earlier.lab
     with permits_unused(lab):
-        lab.commit(1, WEB)
-        old_run = submit(lab, release)
-        lab.until(old_run, "a permit", lambda: lab.seen.outstanding)
-        upgrade(lab)
-        lab.plan_births(WEB, [{"node": "not-ready"}])
-    new = lab.until(old_run, "the replacement", lab.faulty)  # the new policy has accepted the earlier permit
+        run = commit_and_trigger(lab, 1, CP)
+        lab.until(run, "a permit", lambda: lab.seen.outstanding)
+        earlier.cli("stop")
+        assert run.ended().phase == "Failed"
 
-    with permits_unused(lab):
-        lab.set_node(new, None)
-        (permit,) = lab.until(old_run, "the next permit", lambda: lab.seen.outstanding)
-        assert "expiresAt" not in permit
-        kill_step(lab.management, old_run.pod("workers"), lab.namespace)
-        lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
-        run = lab.submit("workers")
-        first = lab.until(run, "an expiry", lambda: lab.seen.outstanding[0].get("expiresAt"))
-        renewed = lab.until(run, "a renewal", lambda: (at := lab.seen.outstanding[0]["expiresAt"]) > first and at)
-        assert lab.seen.outstanding == [permit | {"expiresAt": renewed}]
-    lab.finish(run)
-    assert (lab.seen.violations(), lab.available(WEB, 1), len(lab.seen.grants)) == ([], 3, 3)
+    earlier.upgrade()
+    assert_nothing_goes(lab)
+    assert_commit_stays_stopped(lab, 2, CP)
+    assert_submit_replaces(lab, CP, 2)

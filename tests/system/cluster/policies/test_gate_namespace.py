@@ -41,7 +41,7 @@ def test_namespace_is_kept_until_its_last_machine_is_gone(gate: Gate, management
     assert delete(gate, dry_run=False).code == 403
     gate.must("PATCH", gate.capi("machines/watched"), FINALIZER)
     gate.must("DELETE", gate.capi("machines/watched"))
-    with gated(management, a={"protect": True}) as other:
+    with gated(management, a={"protect": False}) as other:
         assert delete(other).code == 200
         for name in ("a", "b"):
             remove_machine(gate, name)

@@ -1,4 +1,4 @@
-"""Tests of the admission policies that `protect: true` exports, on a real API server.
+"""Tests of the admission policies by which `protect` keeps pools, on a real API server.
 
 No controller reconciles the test pools' Clusters, so no machine exists.
 """
@@ -136,7 +136,6 @@ ADMITTED = {
     "delete as Cluster API in another namespace": Case(TALOS, user=f"{ACCOUNT}cattle-capi-system:capi-manager"),
     "delete as the garbage collector": Case(WORKERS, user=f"{ACCOUNT}kube-system:generic-garbage-collector"),
     "delete with the namespace": Case(WORKERS, user=f"{ACCOUNT}kube-system:namespace-controller"),
-    "delete the Cluster": Case("clusters/a"),
     "delete without protect": Case("machinedeployments/b"),
     "delete in watch mode": Case("machinedeployments/watched"),
     "other change": Case(SHRINKING, TOUCH.body),
@@ -221,7 +220,7 @@ def probe(gate: Gate) -> Answer:
 
 @contextmanager
 def protected(management: Management, exempt: Object | None = None) -> Iterator[Gate]:
-    keys = {"protect": True, "parameters": {"maxConcurrentUnavailable": "2"}}
+    keys = {"protect": "strict", "parameters": {"maxConcurrentUnavailable": "2"}}
     with gated(management, exempt=exempt, a=keys) as gate:
         try:
             until(lambda: probe(gate), f"{protection.PROBE_MESSAGE} rejected")
@@ -337,9 +336,9 @@ def test_pool_protection_policy_denies_deleting_a_pool_if_the_rollout_permit_is_
 def test_protected_pools_are_deleted_with_their_namespace_once_the_gate_is_labelled_as_disabled(
     management: Management,
 ) -> None:
-    with gated(management, a={"protect": True}) as own:
+    with gated(management, a={"protect": "strict"}) as own:
         create_pool(own, WORKERS)
         until(lambda: own.send("DELETE", path(own, WORKERS), dry_run="All"), 403)
-        own.must("DELETE", f"/api/v1/namespaces/{own.namespace}")
         own.label("disabled")
+        until(lambda: own.send("DELETE", f"/api/v1/namespaces/{own.namespace}"), 200)
         until(lambda: own.send("GET", path(own, WORKERS)), 404)

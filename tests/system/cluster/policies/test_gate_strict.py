@@ -1,4 +1,4 @@
-"""Tests of what `protect: strict` adds to the admission policies, on a real API server and without machines."""
+"""Tests of held scale-downs and of the deletion of a Cluster under `protect`, on a real API server without machines."""
 
 from collections.abc import Iterator
 
@@ -37,7 +37,7 @@ CONTROL_PLANE = {"apiGroup": "controlplane.cluster.x-k8s.io", "kind": "TalosCont
 
 @pytest.fixture(scope="module")
 def gate(management: Management) -> Iterator[Gate]:
-    with gated(management, a=STRICT, b={"protect": True, "soak": "30m"}) as gate:
+    with gated(management, a=STRICT, b={"soak": "30m"}) as gate:
         try:
             for target in (WORKERS, CLOUD, TALOS):
                 create_pool(gate, target)
@@ -122,5 +122,5 @@ def test_only_a_move_or_an_annotation_with_its_uid_admits_deleting_a_cluster(
         gate.must("PATCH", where, {"metadata": {"annotations": {key: None}}})
 
 
-def test_cluster_with_protect_true_can_be_deleted(gate: Gate) -> None:
+def test_cluster_with_protect_false_can_be_deleted(gate: Gate) -> None:
     assert delete(gate, "clusters/b").code < 300

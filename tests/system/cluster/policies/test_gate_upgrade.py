@@ -78,7 +78,7 @@ def old_config(gate: Gate) -> Object:
     shared = yaml.safe_load(SITE.read_text())
     infrastructure = shared["clusters"][0]["infrastructure"]
     cluster = {"name": "a", "namespace": gate.namespace, "enforce": True, "infrastructure": infrastructure}
-    return shared | {"argo": {"namespace": gate.namespace}, "clusters": [cluster]}
+    return {"image": shared["image"], "argo": {"namespace": gate.namespace}, "clusters": [cluster]}
 
 
 def first_object(tree: Path, name: str) -> Object:

@@ -34,6 +34,7 @@ from guards.shared.preconditions import Probe
 from guards.simulator import LAB, Simulation
 from tests.support.hosts.cases import CASES, Case
 from tests.support.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
+from tests.support.site import without_safeguards
 from tests.system.cluster.support.admission import path_of, until
 from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.community import STRICT, TALOS_KINDS, Lab, crds_in
@@ -82,7 +83,8 @@ class HostLab(Lab):
         infrastructure = {"version": version, "machines": kind, "templates": f"{kind}Template"}
         cluster = {"name": "homelab", "namespace": self.namespace, "infrastructure": infrastructure}
         config = {"argo": {"namespace": self.namespace}, "image": {"tag": "test"}, "enforce": True}
-        self.site = Site.model_validate(config | {"preconditions": {"hosts": True}, "clusters": [cluster]})
+        config |= {"controlPlaneProvider": "talos", "preconditions": {"hosts": True}, "clusters": [cluster]}
+        self.site = Site.model_validate(without_safeguards(config))
         self.apply(*rbac.build_manifests(self.site))
         self._snapshot: Snapshot | None = None
         self._written: dict[str, Object] = {}

@@ -9,12 +9,11 @@ import yaml
 
 from tests.system.cluster.support.credentials import talosconfig
 from tests.system.cluster.support.labs import newer, roll
-from tests.system.cluster.support.management import LabFailed, Management, Object, Run, wait_for, wait_for_lab
+from tests.system.cluster.support.management import SITE, LabFailed, Management, Object, Run, wait_for, wait_for_lab
 from tests.system.cluster.support.recording import Recording, noted, recording
 from workflows import export
 from workflows.site import load
 
-SITE = Path(__file__).with_name("remediation.yaml")
 TEMPLATE = "capi-rollout-remediating"
 SECRET = "capi-rollout-talos"
 QUICK = ("--stuck-after", "60s", "--poll-interval", "10s", "--workers-timeout", "15m", "--control-plane-timeout", "15m")
@@ -22,11 +21,17 @@ QUICK = ("--stuck-after", "60s", "--poll-interval", "10s", "--workers-timeout", 
 CONTROL_PLANE = "cluster.x-k8s.io/control-plane"
 
 
+def site_of(management: Management) -> Path:
+    return management.folder / "remediating.yaml"
+
+
 def install(management: Management, folder: Path) -> None:
     """Export the manifests with remediation enabled, and apply the RBAC and WorkflowTemplate under names that do not
     clash with other tests.
     """
-    export(load(SITE), folder)
+    settings = {"remediation": {"enabled": True, "talosSecret": SECRET}, "parameters": {"remediate": "reboot-delete"}}
+    site_of(management).write_text(yaml.safe_dump(yaml.safe_load(SITE.read_text()) | settings))
+    export(load(site_of(management)), folder)
     overlay = folder / "overlay/management"
     rights = list(yaml.safe_load_all((overlay / "capi-rollout/rbac.yaml").read_text()))
     for binding in (each for each in rights if each["kind"] == "RoleBinding"):
@@ -61,7 +66,7 @@ def give_credential(management: Management, cluster: str) -> None:
 
 def begin(management: Management, cluster: str, *flags: str, template: str = TEMPLATE) -> Run:
     """Start a run with remediation enabled, using the Workflow that `python -m workflows submit` would send."""
-    where = ("--site", str(SITE), "--cluster", cluster, "--cluster-namespace", "default")
+    where = ("--site", str(site_of(management)), "--cluster", cluster, "--cluster-namespace", "default")
     done = management.workflows("submit", *where, "--dry-run", "client", "-o", "json", *QUICK, *flags)
     assert done.returncode == 0, done.stderr
     body = json.loads(done.stdout)

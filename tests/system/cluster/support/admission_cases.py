@@ -27,7 +27,7 @@ ACCOUNTS = {
 EXEMPT = {"": {}, "workers": {"machineDeployments": ["workers"]}, "cp": {"controlPlane": True}}
 STRICT = {
     "a": {"protect": "strict", "soak": "30m", "workers": [{"name": "cloud", "soak": "0s"}]},
-    "b": {"protect": True, "soak": "30m"},
+    "b": {"soak": "30m"},
 }
 
 

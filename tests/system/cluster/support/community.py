@@ -14,6 +14,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.capi.control_planes.registry import adapter_for_provider
 from guards.simulator import LAB, Simulation
+from tests.support.site import without_safeguards
 from tests.system.cluster.support.admission import GROUP, Gate, path_of
 from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.management import wait_for
@@ -76,15 +77,14 @@ class Lab(Gate):
         cluster = {"name": "homelab", "namespace": self.namespace, "overlay": "homelab"}
         pool = {"version": "v1.35.0", "talosVersion": "v1.12", "machineTemplate": "metal-1", "replicas": 3, **defaults}
         pools = {"controlPlane": pool | {"name": "homelab-cp"}, "workers": [pool | {"name": "homelab-workers"}]}
-        self.site = Site.model_validate(
-            {
-                "argo": {"namespace": self.namespace},
-                "image": {"tag": "test"},
-                "enforce": True,
-                "controlPlaneProvider": "talos-community",
-                "clusters": [cluster | pools | {"infrastructure": INFRASTRUCTURE}],
-            }
-        )
+        config = {
+            "argo": {"namespace": self.namespace},
+            "image": {"tag": "test"},
+            "enforce": True,
+            "controlPlaneProvider": "talos-community",
+            "clusters": [cluster | pools | {"infrastructure": INFRASTRUCTURE}],
+        }
+        self.site = Site.model_validate(without_safeguards(config))
         (self.crd,), self.permits, (self.policy, *self.bindings) = objects.build_gate_files(self.site).values()
         self.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}})
 

@@ -60,8 +60,7 @@ def install(lab: Lab) -> None:
     init = f"capi-rollout init --cluster {NAME}/{NAME} --image {nodes.PRELOADED_IMAGE} --install-crd"
     assert lab.shell(init).wait() == 0
     site = yaml.safe_load(path.read_text())
-    assert site["preconditions"]["nodeTest"] is True
-    site["preconditions"] |= {"images": False, "nodeTest": upgradable.PYTHON}  # no public registry is contacted
+    site["preconditions"] = {"images": False, "nodeTest": upgradable.PYTHON}  # no public registry is contacted
     site["syncPeriod"] = "1m"  # as in a file that `install` writes itself
     site |= {"notify": {"receiver": "webhook"}, "parameters": {"stuckAfter": STUCK_AFTER}}
     site["clusters"][0]["trigger"] = False  # the backstop would race with `submit`

@@ -63,8 +63,7 @@ def install(lab: Lab, **settings: object) -> None:
     path.unlink(missing_ok=True)
     assert lab.shell(f"capi-rollout init --image {nodes.PRELOADED_IMAGE} --install-crd").wait() == 0
     site = yaml.safe_load(path.read_text())
-    assert site["preconditions"]["workloads"]
-    site["preconditions"]["images"] = False  # it would contact public registries
+    site["preconditions"] = {"images": False}  # it would contact public registries
     site["syncPeriod"] = "1m"  # as in a file that `install` writes itself
     site["clusters"][0] |= settings | {"controlPlane": {"name": f"{NAME}-cp", **copy_drain_hook(lab)}}
     path.write_text(yaml.safe_dump(site))

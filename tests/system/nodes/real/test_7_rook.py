@@ -4,7 +4,6 @@ import re
 from collections.abc import Collection, Iterator
 
 import pytest
-import yaml
 
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
@@ -70,7 +69,6 @@ def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_u
 def test_waiting_for_workloads_needs_no_waiver_with_wiped_disks(rook: Rook) -> None:
     lab, old, original = rook.lab, rook.lab.machines("workers"), rook.osds()
     lab.guard("{kind: rook, disks: wiped, grace: 30s}")
-    assert yaml.safe_load((lab.folder / "rollout.yaml").read_text())["preconditions"]["workloads"]
     rook.hosts.changes += [(wipe,), (wipe, rename), (wipe,)]
     with rook.written_to() as objects:
         lab.change_workers(AWAIT_HOST)

@@ -15,6 +15,7 @@ import yaml
 
 from guards.shared.admission import GATE_LIVE_PREFIX
 from guards.shared.naming import permit_name
+from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.judge import KINDS, UNGATED, judging
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, ENDED, WEB, Lab
 from tests.system.cluster.gate.support.provision import RESTRICTED, _apply_namespace, _install, without_installation
@@ -127,7 +128,7 @@ def fleet(
         own = {"argo": {"namespace": namespace}, "events": {"enabled": False}, "enforce": True}
         own |= {"maxConcurrentClusters": limit, "clusters": [common | each for each in clusters]}
         site = folder / "rollout.yaml"
-        site.write_text(yaml.safe_dump(shared | own | (settings or {})))
+        site.write_text(yaml.safe_dump(without_safeguards(shared | own | (settings or {}))))
         exported = _install(management, site)
         for place, (_, keys) in zip(places, labs, strict=True):
             if keys.get("enforce", True):

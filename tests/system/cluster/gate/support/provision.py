@@ -9,6 +9,7 @@ from threading import Event
 
 import yaml
 
+from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.judge import KINDS, UNGATED, judging
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, Lab
@@ -39,7 +40,7 @@ def provisioned(
 
     `pools` maps the control plane and the MachineDeployments, in rollout order, to their replicas. With `triggered`,
     the exported EventSource and Sensor are running, and start a run for the new cluster. `settings` are added to the
-    top level of the config file.
+    top level of the config file, in which every other safeguard is off.
     """
     if triggered:
         start_argo_events(management)
@@ -48,7 +49,8 @@ def provisioned(
     with _removed_afterwards(management, namespace):
         site = folder / "rollout.yaml"
         base, more = _site(namespace, pools, layout, enforce, triggered), settings or {}
-        site.write_text(yaml.safe_dump(base | more | {"argo": base["argo"] | more.get("argo", {})}))
+        config = base | more | {"argo": base["argo"] | more.get("argo", {})}
+        site.write_text(yaml.safe_dump(without_safeguards(config)))
         exported = _install(management, site)
         _create(management, namespace, pools, layout)
         _apply_namespace(management, namespace, RESTRICTED)
