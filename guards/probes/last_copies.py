@@ -19,8 +19,8 @@ from guards.probes.node_holds import (
     hold_outcomes,
     is_first_rolling_pool,
 )
-from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
-from guards.shared.messages.remedies import Remedy, safe_remedy
+from guards.probes.workload_reads import FailedRead, read_workload_cluster
+from guards.shared.messages.remedies import Remedy
 from guards.shared.storage import parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.contradictions import Contradiction, find_contradictions
@@ -41,7 +41,6 @@ def check_last_copies(context: ProbeContext, pool: Pool) -> Iterator[Preconditio
     holds = context.cached("storage-holds", lambda: _collect_holds(reports, contradictions))
 
     yield from hold_outcomes(context, pool, holds)
-    yield from _report_unreadable_objects(context, pool, reports)
     if is_first_rolling_pool(context, pool):
         yield from _setup_warnings(pool, reports, contradictions)
 
@@ -86,17 +85,6 @@ def _collect_holds(reports: list[StorageReport], contradictions: _NodesByContrad
     for report in reports:
         holds += report.node_holds
     return group_by_node(holds)
-
-
-def _report_unreadable_objects(
-    context: ProbeContext, pool: Pool, reports: list[StorageReport]
-) -> Iterator[PreconditionOutcome]:
-    for report in reports:
-        for object_name, message in report.unreadable_objects:
-            reconnect = safe_remedy("to have it checked, connect the cluster again", connect_command_hint(context))
-            yield PreconditionOutcome(
-                "storage-setup", Status.SKIPPED, pool.reference, object_name, message, remedies=(reconnect,)
-            )
 
 
 def _setup_warnings(

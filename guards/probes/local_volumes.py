@@ -21,7 +21,7 @@ from guards.probes.node_holds import (
     is_first_rolling_pool,
     rolling_pools,
 )
-from guards.probes.workload_reads import FailedRead, connect_command_hint, read_workload_cluster
+from guards.probes.workload_reads import FailedRead, read_workload_cluster
 from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import is_waived
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -102,7 +102,7 @@ def _question_outcomes(
                 object_name=question.waiver_name,
                 message=advice.describe_question(question),
                 is_warning=not is_held,
-                remedies=advice.question_remedies(question, policy, connect_command_hint(context)),
+                remedies=advice.question_remedies(question, policy),
             )
 
 

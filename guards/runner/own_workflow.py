@@ -29,7 +29,7 @@ from guards.kube.argo.run_status import (
     stops_after_machine,
 )
 from guards.kube.argo.unstarted import explain_unstarted_pods
-from guards.kube.errors import KubeError
+from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
@@ -94,8 +94,12 @@ class OwnWorkflowReader:
             if is_recent and not poll.run_state.workflow.queued_runs:
                 return poll
             self._queue_read_at = poll.now
-            with suppress(KubeError):  # the Role of an earlier release may not list Workflows, so the run goes on
+            try:
                 queued_runs = list_queued_runs(self.cluster, poll.parameters)
+            except Forbidden:
+                raise
+            except KubeError:
+                queued_runs = ()  # the read is repeated soon
         if queued_runs == poll.run_state.workflow.queued_runs:
             return poll
         return poll.with_run_state(workflow=replace(poll.run_state.workflow, queued_runs=queued_runs))

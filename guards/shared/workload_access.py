@@ -30,8 +30,6 @@ class AccessRule:
     names: tuple[str, ...] = ()
     amounts_to_admin: str = ""
     """Why this rule lets its holder take over the cluster, if it does. `connect` then asks before granting it."""
-    advisory: bool = False
-    """Whether a run also works without this rule, which an earlier release of `connect` may not have granted."""
 
 
 HEARTBEAT_ACCESS = (AccessRule("coordination.k8s.io", ("leases",), verbs=("list",), namespace="kube-node-lease"),)
@@ -40,13 +38,13 @@ LOCAL_VOLUME_ACCESS = (
     AccessRule(_CORE_GROUP, ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), verbs=("list",)),
 )
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
-EXTERNAL_CEPH_ACCESS = (AccessRule("ceph.rook.io", ("cephclusters",), verbs=("list",), advisory=True),)
+EXTERNAL_CEPH_ACCESS = (AccessRule("ceph.rook.io", ("cephclusters",), verbs=("list",)),)
 """What a run needs to see that Rook's volumes are stored on a Ceph outside the workload cluster."""
-STORAGE_CLASS_ACCESS = (AccessRule("storage.k8s.io", ("storageclasses",), verbs=("list",), advisory=True),)
+STORAGE_CLASS_ACCESS = (AccessRule("storage.k8s.io", ("storageclasses",), verbs=("list",)),)
 """What a run needs to count the replicas of the volumes whose driver does not record that number in them."""
 STORAGE_SYSTEM_ACCESS = (
-    AccessRule("longhorn.io", ("nodes",), verbs=("list",), advisory=True),
-    AccessRule("piraeus.io", ("linstorsatellites",), verbs=("list",), advisory=True),
+    AccessRule("longhorn.io", ("nodes",), verbs=("list",)),
+    AccessRule("piraeus.io", ("linstorsatellites",), verbs=("list",)),
 )
 """What `preconditions.allVolumes` needs to detect a storage system that has neither volumes nor running pods."""
 DISRUPTION_BUDGET_ACCESS = (

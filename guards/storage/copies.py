@@ -60,8 +60,6 @@ class StorageReport:
     """
     replica_shortages: tuple[ReplicaShortage, ...] = ()
     """The data that lacks a copy. This is for reports only, because the health checks already hold the rollout."""
-    unreadable_objects: tuple[tuple[str, str], ...] = ()
-    """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
     warnings: tuple[tuple[str, str], ...] = ()
     """The name and the text of each risky setting that is reported, but holds no machine."""
     data_node_names: frozenset[str] = frozenset()

@@ -64,10 +64,8 @@ class WorkloadClientFactory:
         return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
     def require_permissions(self, client: Client, secret: str, access_rules: Iterable[AccessRule]) -> None:
-        """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
+        """Raise Refused unless the client's account has all of these permissions."""
         for rule in access_rules:
-            if rule.advisory:
-                continue
             names = rule.names or ("",)  # the empty name asks about every object
             for resource, verb, name in product(rule.resources, rule.verbs, names):
                 if not client.allowed(verb, rule.group, resource, rule.namespace, name):

@@ -124,11 +124,9 @@ def _verify_reader(client: Client) -> None:
 
 
 def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:
-    """Return each request that a required grant should allow and the account may not make. Raises KubeError."""
+    """Return each request that a grant should allow and the account may not make. Raises KubeError."""
     missing = []
     for grant in grants:
-        if grant.advisory:
-            continue
         names = grant.names or ("",)  # an empty name asks about every object
         for verb, resource, name in product(grant.verbs, grant.resources, names):
             if not account.allowed(verb, grant.group, resource, grant.namespace, name):

@@ -14,13 +14,13 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.preconditions.host_supply import compute_host_demands, host_outcomes, machines_to_replace
 from guards.core.preconditions.hosts import Inventory
 from guards.kube.access import INFRA_GROUP
-from guards.kube.errors import Forbidden, NotServed
+from guards.kube.errors import NotServed
 from guards.kube.ports import Object
 from guards.probes.bare_metal import metal3, sidero
 from guards.probes.bare_metal.rebootable import allow_rebootable_hosts
 from guards.probes.bare_metal.sidero_servers import BOOT_SERVICE_SELECTOR, boot_service_nodes
 from guards.probes.context import ProbeContext
-from guards.shared.messages.remedies import inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.text import printable
 
 _Provider = tuple[str, str]  # the API group and kind of an infrastructure provider's machine templates
@@ -96,14 +96,7 @@ def _report_uncontacted_hosts(context: ProbeContext, pool: Pool, inventory: Inve
 
 def _check_sidero_running(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
     """Yield an outcome if Sidero is known to be down. Its Servers do not show that, because they keep their status."""
-    try:
-        ready_nodes = context.cached(BOOT_SERVICE_SELECTOR, lambda: boot_service_nodes(context.cluster))
-    except Forbidden:  # the Roles of an earlier export lack this right
-        reason = "whether Sidero is running, because its EndpointSlices may not be listed"
-        remedy = safe_remedy("export and apply the Roles")
-        yield PreconditionOutcome("host-provider", Status.SKIPPED, pool.reference, "sidero", reason, remedies=(remedy,))
-        return
-
+    ready_nodes = context.cached(BOOT_SERVICE_SELECTOR, lambda: boot_service_nodes(context.cluster))
     has_boot_service = ready_nodes is not None
     if has_boot_service and not ready_nodes:
         reason = "Sidero's controller has no ready pod, so no host can be wiped or installed"

@@ -7,7 +7,13 @@ every such Cluster has all its instances Ready, or is hibernated (stopped on pur
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.storage import Disks, StorageEntry
-from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, LOCAL_VOLUME_ACCESS, AccessRule
+from guards.shared.workload_access import (
+    EXTERNAL_CEPH_ACCESS,
+    HEARTBEAT_ACCESS,
+    KUBECONFIGS_SECRET,
+    LOCAL_VOLUME_ACCESS,
+    AccessRule,
+)
 from guards.storage.profile import StepProfile, StorageProfile
 
 GROUP = "postgresql.cnpg.io"
@@ -75,7 +81,7 @@ def profile(entry: StorageEntry) -> StorageProfile:
 def _read_access_rules(entry: StorageEntry) -> tuple[AccessRule, ...]:
     """Return the permissions that the read-only account needs for this entry."""
     namespace = entry.namespace
-    rules = list(LOCAL_VOLUME_ACCESS)
+    rules = [*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS]
     rules.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
     if namespace:
         rules.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))

@@ -41,7 +41,7 @@ def profile(entry: StorageEntry) -> StorageProfile:
             AccessRule(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
             # Only `apiTLS` needs these two.
             *STORAGE_CLASS_ACCESS,
-            AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
+            AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",)),
         ),
         manual_cleanup_message="check that `linstor storage-pool list` shows the old "
         "Node's pools on the successor, and that "

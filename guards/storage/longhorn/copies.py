@@ -13,7 +13,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.kube.api.client import Client
-from guards.kube.errors import Forbidden
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.copies import NodeHold, ReplicaShortage, StorageReport
@@ -44,24 +43,14 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         offline_rebuilding = read_setting(reader, entry.namespace, OFFLINE_REBUILDING)
         node_holds += _find_wipe_holds(state, offline_rebuilding)
 
-    unchecked = []
-    try:
-        drain_policy = read_setting(reader, entry.namespace, DRAIN_POLICY)
-        node_holds += _find_blocked_drains(state, drain_policy, kept=keeps_disks)
-    except Forbidden:
-        if (
-            keeps_disks
-        ):  # with kept disks, only `_find_blocked_drains` reports a last replica, so it must not be skipped
-            raise
-        text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
-        unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
+    drain_policy = read_setting(reader, entry.namespace, DRAIN_POLICY)
+    node_holds += _find_blocked_drains(state, drain_policy, kept=keeps_disks)
 
     covered_claims = frozenset(volume.claim_name for volume in state.volumes.values() if volume.claim_name)
     return StorageReport(
         covered_claim_names=covered_claims,
         node_holds=tuple(node_holds),
         replica_shortages=tuple(_find_shortages(state)),
-        unreadable_objects=tuple(unchecked),
         data_node_names=frozenset(node.name for node in state.nodes.values() if node.disks),
     )
 

@@ -71,10 +71,7 @@ def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
         yield AccessRule(
             group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(OFFLINE_REBUILDING,)
         )
-    # The precondition `last-copy` needs the drain policy only for kept disks. Otherwise this permission is optional.
-    yield AccessRule(
-        group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,), advisory=wiped
-    )
+    yield AccessRule(group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,))
     yield AccessRule(group="", resources=("pods",), verbs=("list",), namespace=namespace)
     yield AccessRule(group="", resources=("nodes",), verbs=("list",))
     if wiped:

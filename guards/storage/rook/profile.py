@@ -106,11 +106,11 @@ def _write_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
         namespace=namespace,
         amounts_to_admin=_EXEC_ACCESS_WARNING,
     )
-    yield AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True)
+    yield AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace)
     if wiped:
         yield AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace)
         # The step restarts Rook's operator by deleting its pod.
-        yield AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True)
+        yield AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace)
 
 
 _STEPS_FOR_WIPED_DISKS = {

@@ -15,7 +15,7 @@ import shlex
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
-from guards.storage.unguarded.drivers import DataLocation, Replicas
+from guards.storage.unguarded.drivers import DataLocation
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
 
@@ -44,8 +44,6 @@ def describe_question(question: StorageQuestion) -> str:
         subject = f"the unbound volumes of {_describe_selector(question.selector)}, such as the one for {example},"
     if question.is_count_unknown:
         cause = "no StorageClass from the time of their creation gives the number"
-        if question.volumes[0].replicas is Replicas.UNREADABLE:
-            cause = "runs may not list the StorageClasses"
         return f"{subject} may have one replica, which the check cannot guard: {cause}"
     if question.is_single_replica and question.is_retained:
         return f"{subject} have one replica, and no application keeps copies of them"
@@ -65,13 +63,11 @@ def _describe_location(question: StorageQuestion) -> str:
     return "keep their data on the machines"
 
 
-def question_remedies(question: StorageQuestion, policy: VolumePolicy, connect_command: str = "") -> tuple[Remedy, ...]:
+def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend = question.backend
     has_postgres_entry = any(entry.kind is StorageKind.CLOUDNATIVEPG for entry in policy.storage_entries)
     remedies = []
-    if any(bound.replicas is Replicas.UNREADABLE for bound in question.volumes):
-        remedies.append(safe_remedy("to let runs count their replicas, run `connect` again", connect_command))
     if question.is_retained:
         remedies.append(_deletion_remedy(question.volumes[0]))
     elif question.is_on_unknown_node:

@@ -86,7 +86,7 @@ def holds_rollout(question: StorageQuestion, policy: VolumePolicy, pools: Iterab
     if any(bound.replicas is not Replicas.SEVERAL for bound in question.volumes):
         return True  # a storage system's check passes until a single replica is wiped
 
-    # A config that predates `volumes` cannot say which check protects which volumes, so any check is accepted if all
+    # A config without `volumes` does not say which check protects which volumes, so any check is accepted if all
     # the pools have one.
     checked_pools = {check.pool for check in policy.user_checks}
     if _EVERY_POOL in checked_pools:
@@ -150,7 +150,7 @@ def _question_key(bound: BoundVolume, declaration: VolumeDeclaration | None) -> 
         is_on_existing_node=bound.is_on_existing_node,
         is_single_replica=is_single_replica,
         is_retained=bound.volume.is_retained and selector.storage_class is not None,
-        is_count_unknown=is_single_replica and bound.replicas in (Replicas.UNKNOWN, Replicas.UNREADABLE),
+        is_count_unknown=is_single_replica and bound.replicas is Replicas.UNKNOWN,
     )
 
 

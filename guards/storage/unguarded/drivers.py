@@ -62,8 +62,6 @@ class Replicas(Enum):
     """Also assumed for a driver that shows the number nowhere."""
     UNKNOWN = auto()
     """Only its StorageClass could show the number, and does not."""
-    UNREADABLE = auto()
-    """Only its StorageClass could show the number, and the account may not read that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,11 +104,9 @@ class StorageBackend:
 
 @dataclass(frozen=True, slots=True)
 class CephLocations:
-    """Which of Rook's CephClusters keep their data outside the machines, and what to assume of the others."""
+    """Which of Rook's CephClusters keep their data outside the machines."""
 
     external_namespaces: Set[str] = frozenset()  # the namespaces whose CephCluster only connects to an external Ceph
-    default_location: DataLocation = DataLocation.MACHINES
-    """Where the data of the CephClusters in all other namespaces is assumed to be."""
 
 
 def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: CephLocations) -> StorageBackend:
@@ -131,15 +127,13 @@ def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: Ceph
     return StorageBackend(driver, DataLocation.UNKNOWN)
 
 
-def count_replicas(volume: Volume, storage_classes: Mapping[str, Object] | None) -> Replicas:
-    """Return what a volume and its class show of its replicas. `storage_classes` is None if they may not be read."""
+def count_replicas(volume: Volume, storage_classes: Mapping[str, Object]) -> Replicas:
+    """Return what a volume and its class show of its replicas."""
     driver = volume.source.driver
     if volume.source.has_one_replica:
         return Replicas.ONE
     if driver not in COUNTED_BY_CLASS:
         return Replicas.SEVERAL
-    if storage_classes is None:
-        return Replicas.UNREADABLE
 
     storage_class = storage_classes.get(volume.storage_class, {})
     if get_str(storage_class, "provisioner") != driver:
@@ -192,7 +186,7 @@ def _ceph_backend(source: VolumeSource, driver_prefix: str, cephs: CephLocations
         )
 
     namespace = cluster_namespace or source.secret_namespace or driver_prefix
-    data_location = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else cephs.default_location
+    data_location = DataLocation.EXTERNAL if namespace in cephs.external_namespaces else DataLocation.MACHINES
     return StorageBackend(
         driver=source.driver, data_location=data_location, storage_kind=StorageKind.ROOK, namespace=namespace
     )

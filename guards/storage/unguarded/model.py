@@ -70,7 +70,7 @@ class StorageQuestion:
 
     @property
     def is_count_unknown(self) -> bool:
-        return self.is_single_replica and self.volumes[0].replicas in (Replicas.UNKNOWN, Replicas.UNREADABLE)
+        return self.is_single_replica and self.volumes[0].replicas is Replicas.UNKNOWN
 
     @property
     def waiver_name(self) -> str:

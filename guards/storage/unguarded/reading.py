@@ -5,7 +5,7 @@ names a check or calls the data external or disposable. Any other volume that ma
 This module collects the facts in a `StorageInventory`, and `decision` classifies them.
 
 A system can have data without any PersistentVolume, such as the buckets of a Ceph object store. It is recognized by its
-custom resources, or by its pods if the account may not list those resources.
+custom resources.
 
 In all functions, `policy` is what rollout.yaml states, and `covered` has the claims, as `NAMESPACE/NAME`, whose
 node-local volumes a `storage` entry looks after.
@@ -17,14 +17,13 @@ from dataclasses import dataclass, replace
 from guards.checks.linstor.kubernetes_objects import STORAGE_CLASS
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import Forbidden, NotServed
+from guards.kube.errors import NotServed
 from guards.kube.fields import get_bool, get_str
 from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.affinity import Node
 from guards.storage.local_volumes import LocalVolume, nodes_by_volume, read_ephemeral_claims, read_local_volumes
-from guards.storage.rook.objects import CEPH_CLUSTER, MONITOR_SELECTOR, OSD_SELECTOR
-from guards.storage.rook.operator import OPERATOR_SELECTOR
+from guards.storage.rook.objects import CEPH_CLUSTER
 from guards.storage.unguarded.decision import classify_volumes, find_system_questions
 from guards.storage.unguarded.drivers import (
     COUNTED_BY_CLASS,
@@ -47,12 +46,9 @@ MARKER_KINDS = {
     StorageKind.LINSTOR: Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",)),
 }
 """The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
-_POD_SELECTORS = {
-    StorageKind.ROOK: OSD_SELECTOR,
-    StorageKind.LONGHORN: "app=longhorn-manager",
-    StorageKind.LINSTOR: "app.kubernetes.io/component=linstor-satellite",
-}
-"""The labels of the pods that serve the machines' disks. CloudNativePG has no data outside its volumes."""
+_SYSTEMS_ON_DISKS = (StorageKind.ROOK, StorageKind.LONGHORN, StorageKind.LINSTOR)
+"""The systems that can have data outside their volumes. CloudNativePG has none."""
+_SATELLITE_SELECTOR = "app.kubernetes.io/component=linstor-satellite"
 _NO_NAMESPACE = ""  # what `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object
 
 
@@ -144,12 +140,8 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     return bound_volumes
 
 
-def _read_storage_classes(reader: Client) -> dict[str, Object] | None:
-    """Return the StorageClasses by name, or None for an account of an earlier release, which may not list them."""
-    try:
-        storage_classes = reader.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, dict)
-    except Forbidden:
-        return None
+def _read_storage_classes(reader: Client) -> dict[str, Object]:
+    storage_classes = reader.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, dict)
     return {get_str(item, "metadata", "name"): item for item in storage_classes}
 
 
@@ -162,10 +154,6 @@ def _read_ceph_locations(reader: Client) -> CephLocations:
     try:
         clusters = reader.list(CEPH_CLUSTER, CLUSTER_WIDE, ANY_LABELS, dict)
     except NotServed:  # Rook's CRD is not installed
-        return CephLocations()
-    except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
-        if _has_operator_without_daemons(reader):
-            return CephLocations(default_location=DataLocation.UNKNOWN)
         return CephLocations()
 
     external: set[str] = set()
@@ -180,26 +168,10 @@ def _read_ceph_locations(reader: Client) -> CephLocations:
     return CephLocations(external_namespaces=external - internal)
 
 
-def _has_operator_without_daemons(reader: Client) -> bool:
-    """Return whether Rook's operator has a pod, but no Ceph monitor or OSD has one.
-
-    Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the
-    operator's pod rules out both.
-    """
-    if _has_pods(reader, MONITOR_SELECTOR) or _has_pods(reader, OSD_SELECTOR):
-        return False
-    return _has_pods(reader, OPERATOR_SELECTOR)
-
-
-def _has_pods(reader: Client, selector: str) -> bool:
-    pods = reader.list(POD, CLUSTER_WIDE, selector, bool)  # `bool` drops their content, which is not needed
-    return len(pods) > 0
-
-
 def _find_undeclared_systems(reader: Client, policy: VolumePolicy) -> list[StorageBackend]:
     """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
-    for kind in _POD_SELECTORS:
+    for kind in _SYSTEMS_ON_DISKS:
         # A system is named after its kind, so an entry saves the request. Only Rook's name also has its namespace.
         if policy.has_storage_entry(kind):
             continue
@@ -216,17 +188,11 @@ def _find_namespaces(reader: Client, kind: StorageKind) -> set[str]:
         namespaces = set(reader.list(MARKER_KINDS[kind], CLUSTER_WIDE, ANY_LABELS, namespace_with_data))
     except NotServed:
         return set()
-    except Forbidden:  # an account that an earlier release created lacks this permission
-        return _find_pod_namespaces(reader, kind)
 
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
-        return _find_pod_namespaces(reader, kind) or {DEFAULT_NAMESPACES[kind]}
+        pod_namespaces = set(reader.list(POD, CLUSTER_WIDE, _SATELLITE_SELECTOR, namespace_with_data))
+        return pod_namespaces or {DEFAULT_NAMESPACES[kind]}
     return namespaces - {_NO_NAMESPACE}  # an external Ceph does not use the machines' disks
-
-
-def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:
-    """Return the namespaces of the pods with which this kind of system serves the machines' disks."""
-    return set(reader.list(POD, CLUSTER_WIDE, _POD_SELECTORS[kind], namespace_with_data))
 
 
 def namespace_with_data(resource: Object) -> str:

@@ -2,14 +2,16 @@
 
 import pytest
 
+from guards.kube.errors import Forbidden
 from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration, encode_storage
-from guards.shared.workload_access import LOCAL_VOLUME_ACCESS, STORAGE_CLASS_ACCESS
+from guards.shared.workload_access import STORAGE_CLASS_ACCESS
 from guards.storage.unguarded.advice import question_remedies
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 from tests.guards.probes.test_informed_answers import CHECKED, FAST, advice, last_waiver
 from tests.guards.probes.test_unguarded import (
     ALL,
+    GRANTS,
     LINSTOR,
     LOCAL,
     LONGHORN,
@@ -101,16 +103,12 @@ def test_waiver_for_an_unknown_count_does_not_cover_a_single_replica_of_the_same
     assert waits(VolumeDeclaration(driver, check="copies"), waive=UNKNOWN[0], **CHECKED) == SINGLE
 
 
-def test_reader_without_the_right_holds_only_that_drivers_volumes_and_names_connect(world, monkeypatch):
-    serve(world, monkeypatch, may_list_classes=False)
-    lines = (OF_LINSTOR, VolumeDeclaration(LONGHORN, check="copies"))
-    world.claim("other", csi(LONGHORN, numberOfReplicas="3"))
-    assert waits(*lines, **CHECKED, **ALL) == []
+def test_missing_right_to_count_replicas_holds_the_rollout_and_names_connect(world, monkeypatch):
     world.claim("data", linstor(world, "fast", placementCount="2"))
-    assert waits(*lines, **CHECKED, **ALL) == UNKNOWN
-    assert "capi-rollout connect" in advice(*lines, **CHECKED)
-    assert "capi-rollout connect" in advice(**CHECKED)
-    assert waits(*lines, OF_CLASS, **CHECKED, **ALL) == []
+    assert waits(OF_LINSTOR, **CHECKED, **ALL) == []
+    serve(world, monkeypatch, without=STORAGE_CLASS_ACCESS)
+    assert waits(OF_LINSTOR, waive=UNKNOWN[0], **CHECKED, **ALL) != []
+    assert "capi-rollout connect" in advice(OF_LINSTOR, **CHECKED)
 
 
 def test_doctor_asks_for_the_right_that_connect_grants(world):
@@ -123,15 +121,8 @@ def test_doctor_asks_for_the_right_that_connect_grants(world):
     world.claim("data", linstor(world, placementCount="2"))
 
     assert survey_volumes(world.account(grants), policy, ["workers"]).questions == ()
-    (question,) = survey_volumes(world.account(grants - set(STORAGE_CLASS_ACCESS)), policy, ["workers"]).questions
-    assert question.blocks_runs
-    assert "connect" in question.remedies[0].text
-
-
-def test_advice_to_connect_has_no_command_unless_the_caller_knows_it(world):
-    world.claim("data", linstor(world, placementCount="2"))
-    (question,) = questions(world)
-    assert question_remedies(question, VolumePolicy())[0].command == ""
+    with pytest.raises(Forbidden):
+        survey_volumes(world.account(grants - set(STORAGE_CLASS_ACCESS)), policy, ["workers"])
 
 
 def release(world, claim, spec, policy="Retain", phase="Released"):
@@ -230,7 +221,7 @@ def test_retained_volume_of_a_storage_system_needs_its_entry(world):
     assert waits() == [f"{RULE}/{LONGHORN}"]
     entry = StorageEntry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
     policy = VolumePolicy(guards_all_volumes=True, storage_entries=(entry,))
-    result = read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy)
+    result = read_unguarded(world.account(GRANTS), policy)
     assert (result.questions, result.local_volumes) == ((), ())
 
 

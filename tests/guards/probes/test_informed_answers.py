@@ -11,7 +11,7 @@ from guards.shared.check_specs import encode_checks
 from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import validate_waiver
 from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration
-from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS
+from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.cloudnativepg.steps import record
 from guards.storage.copies import copies_of
@@ -21,6 +21,7 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.unguarded.reading import read_unguarded
 from tests.guards.probes.test_unguarded import (
     ALL,
+    GRANTS,
     LINSTOR,
     LOCAL,
     LONGHORN,
@@ -36,7 +37,8 @@ from tests.guards.probes.test_unguarded import world as world
 from tests.guards.probes.test_volumes import held
 from tests.support.connect.volumes import printed_lines
 from tests.support.gate.polls import OLD
-from tests.support.storage.cloudnativepg import WIPED, Account, on
+from tests.support.gate.preconditions import permitted
+from tests.support.storage.cloudnativepg import WIPED, Account, on, serve
 from tests.support.storage.wipes import lost
 
 FAST, CHECKED = {"storageClassName": "fast"}, {"checks": encode_checks([check()])}
@@ -131,7 +133,7 @@ def test_entry_judges_single_replicas_itself(world):
     policy = VolumePolicy(
         guards_all_volumes=True, storage_entries=(entry,), declarations=(OF_LONGHORN,), user_checks=(check(),)
     )
-    assert read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions == ()
+    assert read_unguarded(world.account(GRANTS), policy).questions == ()
 
 
 def test_pinned_single_replica_of_an_unknown_driver_holds_its_machine(world):
@@ -159,20 +161,20 @@ def test_system_without_volumes_holds_until_it_has_an_answer(world, plural, name
     assert waits(waive=last_waiver(text), **ALL) == []
 
 
-@pytest.mark.parametrize(
-    ("kind", "labels"),
-    [
-        (StorageKind.ROOK, {"app": "rook-ceph-osd"}),
-        (StorageKind.LONGHORN, {"app": "longhorn-manager"}),
-        (StorageKind.LINSTOR, {"app.kubernetes.io/component": "linstor-satellite"}),
-    ],
-)
-def test_account_of_an_earlier_release_sees_a_system_by_its_pods(world, kind, labels):
-    world.add("pods", "one", "disks", {"labels": labels})
-    assert [(question.backend.storage_kind, question.backend.namespace) for question in questions(world)] == [
-        (kind, "disks")
-    ]
-    assert questions(world, StorageEntry(kind, Disks.WIPED, "disks")) == ()
+@pytest.mark.parametrize("missing", [*EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS], ids=lambda rule: rule.group)
+def test_missing_right_to_look_for_a_storage_system_holds_every_machine(world, monkeypatch, missing):
+    assert permitted(probed(w=OLD, **ALL))
+    serve(world, monkeypatch, without=(missing,))
+    assert not permitted(probed(w=OLD, **ALL))
+    assert "capi-rollout connect" in advice(**ALL)
+
+
+def test_missing_right_to_see_where_ceph_is_holds_a_rollout_with_a_ceph_volume(world, monkeypatch):
+    world.add("pods", "operator", "rook-ceph", {"labels": {"app": "rook-ceph-operator"}})
+    world.claim("data", csi(ROOK))
+    assert waits(**CHECKED) == []
+    serve(world, monkeypatch, without=EXTERNAL_CEPH_ACCESS)
+    assert waits(**CHECKED) != []
 
 
 def test_systems_that_cannot_be_read_hold(world, monkeypatch):
@@ -251,16 +253,13 @@ def test_check_for_a_driver_that_never_replicates_releases_no_machine(world, dri
     assert waits(of_driver, waive=last_waiver(text), **CHECKED, **ALL) == []
 
 
-@pytest.mark.parametrize(
-    ("is_external", "grants", "is_local"),
-    [(True, EXTERNAL_CEPH_ACCESS, False), (False, EXTERNAL_CEPH_ACCESS, True), (True, (), True)],
-)
-def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_external, grants, is_local):
+@pytest.mark.parametrize(("is_external", "is_local"), [(True, False), (False, True)])
+def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_external, is_local):
     world.add("cephclusters", "far", "far", spec={"external": {"enable": is_external}})
     world.cluster("node-w-1")
     for claim in ("pg-1", "pg-1-wal"):
         world.claim(claim, csi(ROOK, clusterID="far") | on("node-w-1"), world.owned("pg-1"))
-    reader = world.account((*profile(WIPED).read_access_rules, *grants))
+    reader = world.account(profile(WIPED).read_access_rules)
     assert bool(record(replace(world.call("node-w-1"), reader=reader))) is is_local
     assert bool(copies_of(WIPED, reader).node_holds) is is_local
     assert bool(lost(WIPED, reader, "node-w-1")) is is_local

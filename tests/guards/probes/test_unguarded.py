@@ -16,7 +16,12 @@ from guards.shared.storage import (
     encode_storage,
     encode_volumes,
 )
-from guards.shared.workload_access import LOCAL_VOLUME_ACCESS
+from guards.shared.workload_access import (
+    EXTERNAL_CEPH_ACCESS,
+    LOCAL_VOLUME_ACCESS,
+    STORAGE_CLASS_ACCESS,
+    STORAGE_SYSTEM_ACCESS,
+)
 from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.advice import question_remedies
 from guards.storage.unguarded.decision import holds_rollout
@@ -31,6 +36,7 @@ from workflows.plan.preconditions import unmet_precondition_notices
 
 RULE = "unguarded-volume"
 LONGHORN, LINSTOR, ROOK = "driver.longhorn.io", "linstor.csi.linbit.com", "rook-ceph.rbd.csi.ceph.com"
+GRANTS = (*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_CLASS_ACCESS, *STORAGE_SYSTEM_ACCESS)
 ALL = {"all_volumes": True}
 LOCAL = {"local": {}, "storageClassName": "fast"}
 NFS = {"nfs": {"server": "nas.example.org"}}
@@ -67,7 +73,7 @@ def waits(*lines, **state):
 
 def questions(world, *entries):
     policy = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True, storage_entries=entries)
-    return read_unguarded(world.account(LOCAL_VOLUME_ACCESS), policy).questions
+    return read_unguarded(world.account(GRANTS), policy).questions
 
 
 @pytest.mark.parametrize(
@@ -362,17 +368,6 @@ def test_a_failed_read_ends_no_hold_of_an_earlier_config_that_waives_local_volum
         "guards.probes.local_volumes.read_workload_cluster", lambda *_: FailedRead("no result within 4s")
     )
     assert bool(held(replace(poll, snapshot=of_the_pod.with_results(poll.snapshot, fresh=True)))) == is_held
-
-
-@pytest.mark.parametrize(
-    ("pods", "is_held"), [("operator", False), ("operator mon", True), ("operator osd", True), ("", True)]
-)
-def test_without_the_right_to_list_ceph_clusters_the_pods_decide_for_an_earlier_config(world, pods, is_held):
-    world.claim("data", csi(ROOK))
-    for name in pods.split():
-        world.add("pods", name, "rook-ceph", {"labels": {"app": f"rook-ceph-{name}"}})
-    (question,) = questions(world)
-    assert holds_rollout(question, VolumePolicy(guards_local_volumes=True), ["workers/w"]) == is_held
 
 
 @pytest.mark.parametrize("is_enabled", [True, False])

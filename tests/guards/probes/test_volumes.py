@@ -16,7 +16,6 @@ from guards.probes.prober import Prober
 from guards.shared.messages.remedies import Risk
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
 from guards.shared.storage import encode_storage
-from guards.storage.copies import StorageReport
 from tests.guards.probes.test_disruption_budgets import budget
 from tests.support.core.builders import NOON
 from tests.support.gate.objections import against
@@ -24,8 +23,6 @@ from tests.support.gate.polls import OLD, cases, machine_of, make_poll, record, 
 from tests.support.gate.preconditions import permitted, with_results
 from tests.support.probes.workers import Stored, stored
 from tests.support.storage.cloudnativepg import KEPT, World, on, ready, serve
-from workflows.live.insight import Level
-from workflows.plan.preconditions import unmet_precondition_notices
 
 BOTH = {"preconditions": "localVolumes,storage", "storage": encode_storage([KEPT])}
 NODES = [f"node-{pool}-{number}" for pool in ("cp", "w") for number in (1, 2, 3, 4)]
@@ -208,16 +205,6 @@ def test_a_blocked_drain_does_not_hold_a_machine_that_does_not_wait_for_it_but_i
     probes = Prober(Stored([stored("Machine", "w-1") | machine]), poll.parameters, {Probe.STORAGE: ""})
     found = probes.with_results(poll.snapshot).probe_results.outcomes_by_probe[Probe.STORAGE]
     assert [each.rule for each in found] == ["last-copy"]
-
-
-def test_a_setup_that_may_not_be_read_is_reported_and_holds_nothing(world, monkeypatch):
-    monkeypatch.setattr(
-        "guards.probes.last_copies.copies_of", lambda *_: StorageReport(unreadable_objects=(("ns/policy", "why"),))
-    )
-    poll = probed(w=OLD)
-    assert permitted(poll)
-    assert [(each.rule, each.text) for each in unchecked_preconditions(poll)] == [("storage-setup", "not checked: why")]
-    assert {each.level for each in unmet_precondition_notices(poll)} == {Level.INFO}
 
 
 def test_an_entry_covers_only_its_own_claims(world):

@@ -32,10 +32,7 @@ CHANGER = storage_secret_name(WIPED.kind)
 PROFILE = StorageProfile(
     (),
     {Phase.BEFORE_MACHINE: StepProfile("record"), Phase.AFTER_MACHINE: StepProfile("purge", needs_write_access=True)},
-    read_access_rules=(
-        AccessRule("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
-        AccessRule("apps", ("deployments",), ("list",), "rook-ceph"),
-    ),
+    read_access_rules=(AccessRule("apps", ("deployments",), ("list",), "rook-ceph"),),
     write_access_rules=(AccessRule("apps", ("deployments",), ("delete",), "rook-ceph"),),
 )
 

@@ -1,6 +1,6 @@
 """A workload cluster in memory, with the objects that CloudNativePG 1.30 creates. Accounts have only their grants."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass
@@ -179,13 +179,14 @@ class Account:
         return timedelta(0)
 
 
-def serve(world: World, monkeypatch: pytest.MonkeyPatch, *, may_list_classes: bool = True) -> World:
+def serve(world: World, monkeypatch: pytest.MonkeyPatch, *, without: Collection[AccessRule] = ()) -> World:
     grants = (
         *profile(KEPT).read_access_rules,
         *DISRUPTION_BUDGET_ACCESS,
         *EXTERNAL_CEPH_ACCESS,
         *STORAGE_SYSTEM_ACCESS,
+        *STORAGE_CLASS_ACCESS,
     )
-    reader = world.account((*grants, *STORAGE_CLASS_ACCESS) if may_list_classes else grants)
+    reader = world.account(grant for grant in grants if grant not in without)
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

@@ -122,6 +122,6 @@ def test_plan_reports_unusable_hosts_even_if_the_hosts_precondition_is_not_enabl
     assert (found and {each.status for each in found}) == expected
 
 
-def test_roles_of_an_earlier_export_leave_sideros_state_unchecked() -> None:
+def test_missing_right_to_see_whether_sidero_runs_fails_the_check() -> None:
     outcomes = evaluate(Api(rack_of(Sidero), "EndpointSlice"))
-    assert {(outcome.rule, outcome.status) for outcome in outcomes} == {("host-provider", Status.SKIPPED)}
+    assert {outcome.status for outcome in outcomes} == {Status.UNKNOWN}

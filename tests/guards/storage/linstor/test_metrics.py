@@ -7,7 +7,7 @@ import pytest
 from guards.checks.linstor.health import evaluate
 from guards.checks.linstor.reading import read_state
 from guards.checks.outcome import CheckState
-from guards.kube.errors import Forbidden, KubeError
+from guards.kube.errors import KubeError
 from guards.storage.copies import copies_of
 from tests.support.storage.linstor import ERROR, GIB, NAMESPACE, SECRET, Replica, diskless
 from tests.support.storage.linstor_api import PROXY, WIPED
@@ -173,11 +173,3 @@ def test_bad_metrics_are_an_error_that_quotes_nothing(linstor, api, client, code
     with pytest.raises(KubeError) as raised:
         copies_of(WIPED, client)
     assert SECRET not in "".join(traceback.format_exception(raised.value))
-
-
-def test_only_api_tls_needs_the_advisory_permissions(linstor, api, client):
-    api.grants = [grant for grant in api.grants if not grant.advisory]
-    assert copies_of(WIPED, client).node_holds == ()
-    linstor.require_tls()
-    with pytest.raises(Forbidden):
-        copies_of(WIPED, client)

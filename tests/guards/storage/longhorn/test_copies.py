@@ -236,23 +236,9 @@ def without_the_drain_policy(world: World) -> Account:
     )
 
 
-def test_account_of_an_earlier_release_still_finds_last_copies_and_leaves_the_drain_unchecked() -> None:
-    world = World()
-    world.volume("solo", "w1")
-    reader = without_the_drain_policy(world)
-    assert reader.grants == tuple(
-        each for each in load_storage_profile(world.entry).read_access_rules if not each.advisory
-    )
-    found = copies_of(world.entry, reader)
-    assert [(each.rule, each.node_name) for each in found.node_holds] == [("last-copy", "w1")]
-    assert ([name for name, _ in found.unreadable_objects], world.copies().unreadable_objects) == (
-        ["storage/node-drain-policy"],
-        (),
-    )
-
-
-def test_kept_disks_still_require_the_drain_policy() -> None:
-    world = World(Disks.KEPT)
+@pytest.mark.parametrize("disks", Disks)
+def test_missing_right_to_read_the_drain_policy_fails_the_check(disks: Disks) -> None:
+    world = World(disks)
     with pytest.raises(Forbidden):
         copies_of(world.entry, without_the_drain_policy(world))
 

@@ -7,7 +7,12 @@ import pytest
 
 from guards.shared.check_specs import Check, PrometheusCheck
 from guards.shared.storage import Data, Disks, StorageEntry, StorageKind, VolumeDeclaration
-from guards.shared.workload_access import EXTERNAL_CEPH_ACCESS, LOCAL_VOLUME_ACCESS, STORAGE_SYSTEM_ACCESS
+from guards.shared.workload_access import (
+    EXTERNAL_CEPH_ACCESS,
+    LOCAL_VOLUME_ACCESS,
+    STORAGE_CLASS_ACCESS,
+    STORAGE_SYSTEM_ACCESS,
+)
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import may_be_lost
 from guards.storage.unguarded.drivers import DataLocation
@@ -34,7 +39,10 @@ def read(specs: list[dict], policy: VolumePolicy, world: World | None = None) ->
     world = world or World()
     for number, spec in enumerate(specs):
         world.claim(f"v{number}", spec)
-    return read_unguarded(world.account((*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS)), policy)
+    return read_unguarded(
+        world.account((*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS, *STORAGE_SYSTEM_ACCESS, *STORAGE_CLASS_ACCESS)),
+        policy,
+    )
 
 
 VOLUMES = {
