@@ -39,6 +39,8 @@ _MODEL_CONFIG = ConfigDict(
 class BackstopStarts(StrEnum):
     """The runs that the backstop starts. Each value includes those before it."""
 
+    NOTHING = "nothing"
+    """It only notifies."""
     LOST_EVENTS = "lost-events"
     CONTINUE = "continue"
     ALL = "all"
@@ -65,7 +67,7 @@ class BackstopParameters(BaseModel):
     )
     starts: BackstopStarts = text_field(
         BackstopStarts.LOST_EVENTS,
-        description="The runs to start: those of lost events, also those that continue a rollout, or all.",
+        description="The runs to start: none, those of lost events, also those that continue a rollout, or all.",
     )
     ping_secret: OptionalName = text_field("", description="Secret that holds the URL to ping after the pass.")
     workflow_namespace: Name = Field(description="Namespace of the runs.")

@@ -62,6 +62,7 @@ TALOS_CONFIG = Kind("TalosConfig", BOOTSTRAP_GROUP, "talosconfigs", ("v1alpha3",
 TALOS_CONFIG_TEMPLATE = Kind("TalosConfigTemplate", BOOTSTRAP_GROUP, "talosconfigtemplates", ("v1alpha3",))
 WORKFLOW = Kind("Workflow", ARGO_GROUP, "workflows", ("v1alpha1",))
 WORKFLOW_TEMPLATE_KIND = Kind("WorkflowTemplate", ARGO_GROUP, "workflowtemplates", WORKFLOW.versions)
+CRON_WORKFLOW = Kind("CronWorkflow", ARGO_GROUP, "cronworkflows", WORKFLOW.versions)
 TASK_RESULT = Kind("WorkflowTaskResult", ARGO_GROUP, "workflowtaskresults", WORKFLOW.versions)
 LEASE = Kind("Lease", COORDINATION_GROUP, "leases", ("v1",))
 EVENT = Kind("Event", EVENTS_GROUP, "events", ("v1",))

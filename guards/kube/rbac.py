@@ -12,6 +12,7 @@ from guards.kube.access import (
     CAPI_GROUP,
     CLUSTER,
     COORDINATION_GROUP,
+    CRON_WORKFLOW,
     EVENT,
     EVENTS_GROUP,
     GATE_GROUP,
@@ -33,7 +34,7 @@ from guards.kube.access import (
     WORKFLOW_TEMPLATE_KIND,
     Kind,
 )
-from guards.shared.naming import WORKFLOW_TEMPLATE
+from guards.shared.naming import BACKSTOP_NAME, WORKFLOW_TEMPLATE
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,10 +73,13 @@ def select_read_only_rules(rules: tuple[RbacRule, ...]) -> tuple[RbacRule, ...]:
 _WRITE_TASK_RESULTS = RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch"))
 _GET_WORKFLOWS = RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get",))
 _GET_TEMPLATE = RbacRule(ARGO_GROUP, (WORKFLOW_TEMPLATE_KIND.plural,), ("get",), resource_names=(WORKFLOW_TEMPLATE,))
+_GET_BACKSTOP = RbacRule(ARGO_GROUP, (CRON_WORKFLOW.plural,), ("get",), resource_names=(BACKSTOP_NAME,))
+"""For its creation time, because no run starts by itself for an older change."""
 
 RUN_RULES = (
     RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")),
     RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list")),  # a run lists those that are queued behind it
+    _GET_BACKSTOP,
 )
 POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
 """For finding out why the pod of a hook or a trial cannot start."""
@@ -87,12 +91,10 @@ SUBMITTER_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,),
 GUARDS_RULES = (_WRITE_TASK_RESULTS, _GET_WORKFLOWS, _GET_TEMPLATE)
 """For the public guards, which read the settings and the Lease's holder."""
 SENSOR_RULES = (RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("create",)),)
-BACKSTOP_RUN_RULES = (
-    _WRITE_TASK_RESULTS,
-    RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list", "create")),
-    _GET_TEMPLATE,
-)
+BACKSTOP_RUN_RULES = (_WRITE_TASK_RESULTS, RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list")), _GET_TEMPLATE)
 """For the backstop, apart from its rules for the settings ConfigMaps."""
+BACKSTOP_START_RULES = (*SENSOR_RULES, _GET_BACKSTOP)
+"""For a backstop that does more than notify."""
 
 
 # In each namespace that has Clusters.

@@ -72,7 +72,8 @@ KEY_PREFIX = "capi-rollout/"  # of the annotations with which operators control 
 SUBMITTED_BY = f"{KEY_PREFIX}submitted-by"  # on a Workflow
 WORKFLOW_SUBMITTER_PREFIX = "workflow/"
 """The prefix of SUBMITTED_BY if a step of a user's Workflow has submitted the run. That Workflow's name follows."""
-BACKSTOP_SUBMITTER = "cronworkflow/capi-rollout-backstop"
+BACKSTOP_NAME = "capi-rollout-backstop"  # of its ServiceAccount, WorkflowTemplate and CronWorkflow
+BACKSTOP_SUBMITTER = f"cronworkflow/{BACKSTOP_NAME}"
 """The value of SUBMITTED_BY if the backstop has decided to start the run."""
 STOP_AFTER_MACHINE = f"{KEY_PREFIX}stop-after-machine"
 """The Workflow annotation that makes a run finish the current machine, and take no other.

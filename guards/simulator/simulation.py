@@ -42,6 +42,7 @@ T = TypeVar("T")
 RUN_NAMESPACE = "argo"
 UNMANAGED_KIND_VERSIONS = {
     "Workflow": ("argoproj.io", "v1alpha1"),
+    "CronWorkflow": ("argoproj.io", "v1alpha1"),
     "Lease": ("coordination.k8s.io", "v1"),
     "Event": ("events.k8s.io", "v1"),
     "RolloutPermit": ("capi-rollout.github.io", "v1alpha1"),

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from guards.kube.access import (
     CLUSTER,
+    CRON_WORKFLOW,
     LEASE,
     MACHINE,
     MACHINE_DEPLOYMENT,
@@ -25,7 +26,7 @@ from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.shared.argo.hooks import Phase
-from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
+from guards.shared.naming import BACKSTOP_NAME, WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from guards.storage.volumes import NODE
 from workflows.doctor.controllers import CONTROLLER_IMAGE, config_map_of
 from workflows.doctor.kinds import (
@@ -34,7 +35,6 @@ from workflows.doctor.kinds import (
     CLUSTER_TEMPLATE,
     CONFIG_MAP,
     CRD,
-    CRON_WORKFLOW,
     DEPLOYMENT,
     EVENT_BUS,
     EVENT_SOURCE,
@@ -50,7 +50,6 @@ from workflows.holding.deployments import find_container
 from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import crd, objects, protection
 from workflows.manifests.hooks.pods import PodDependency, find_pod_dependencies
-from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.sensor import TRIGGER_NAME, trigger_object_names
 from workflows.site import Cluster, Site, strict
 from workflows.site.storage_levels import StorageHook

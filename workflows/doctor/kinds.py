@@ -12,7 +12,6 @@ NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 EVENT_BUS = Kind("EventBus", ARGO_GROUP, "eventbus", ("v1alpha1",))
-CRON_WORKFLOW = Kind("CronWorkflow", ARGO_GROUP, "cronworkflows", ("v1alpha1",))
 CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO_GROUP, "clusterworkflowtemplates", ("v1alpha1",))
 CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 _ADMISSION = "admissionregistration.k8s.io"
@@ -33,7 +32,6 @@ __all__ = [
     "CLUSTER_TEMPLATE",
     "CONFIG_MAP",
     "CRD",
-    "CRON_WORKFLOW",
     "DEPLOYMENT",
     "EVENT_BUS",
     "EVENT_SOURCE",

@@ -30,6 +30,7 @@ def collect_setting_notes(site: Site) -> Iterator[str]:
     yield from _worker_order_notes(site)
     yield from _exemption_typo_notes(site)
     yield from _ineffective_setting_notes(site)
+    yield from _manual_start_notes(site)
     yield from _late_stuck_after_notes(site)
     yield from _storage_conflict_warnings(site)
     yield from _ignored_storage_warnings(site)
@@ -97,6 +98,17 @@ def _ineffective_setting_notes(site: Site) -> Iterator[str]:
     if site.preconditions.probes and "preconditions" in site.model_fields_set and not site.enforced:
         yield "preconditions: a run in watch mode verifies only the versions"
     yield from _unmatched_waiver_notes(site)
+
+
+def _manual_start_notes(site: Site) -> Iterator[str]:
+    """Yield a note if nothing starts runs, unless `trigger: false` on every cluster says that nothing should."""
+    if site.events.enabled or site.backstop_starts_runs or not any(cluster.trigger for cluster in site.clusters):
+        return
+    backstop = "the backstop only notifies" if site.backstop_mode else "so is backstop"
+    yield (
+        f"no run starts by itself: events.enabled is false, and {backstop}. "
+        "Next: after each commit, run capi-rollout submit, or set backstop: continue"
+    )
 
 
 def _unmatched_waiver_notes(site: Site) -> Iterator[str]:

@@ -10,19 +10,18 @@ from contextlib import suppress
 from functools import partial
 
 from guards.exits import Exit
-from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
+from guards.kube.access import CRON_WORKFLOW, LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, NotFound, NotServed
 from guards.shared.messages.cli_hints import cli_hint
-from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
-from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, CRON_WORKFLOW, POLICY
+from guards.shared.naming import BACKSTOP_NAME, attention_lease_name, drill_metadata, lease_name, permit_name
+from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, POLICY
 from workflows.init import management
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import ObjectReference
 from workflows.install.steps import InstallStep
 from workflows.live.run import run_label_selector
 from workflows.manifests.admission import crd
-from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError
 

@@ -203,7 +203,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
             f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
         )
 
-    starts_runs_automatically = site.events.enabled or site.backstop_mode
+    starts_runs_automatically = site.events.enabled or site.backstop_starts_runs
     for cluster in targets:
         key = _cluster_key(cluster)
         if not site.enforces(cluster):

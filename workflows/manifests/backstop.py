@@ -1,4 +1,4 @@
-"""The backstop: an optional CronWorkflow that looks every ten minutes for a rollout that lacks a run.
+"""The backstop: a CronWorkflow that looks every ten minutes for a rollout that lacks a run.
 
 It compares each Cluster with the cluster's Lease, which says what the last run was asked to do and why it ended. Each
 execution of the CronWorkflow is called a *pass*. A pass can end with a *ping*: a request to an outside monitoring
@@ -18,7 +18,7 @@ from hera.workflows.parameter import Parameter
 from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.parameters import CONTRACT
 from guards.shared.check_specs import ObjectCheck
-from guards.shared.naming import instance_labels
+from guards.shared.naming import BACKSTOP_NAME, instance_labels
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.subcommand_parameters import MAY_PING_OUTPUT, NO_CONTROL_PLANES, BackstopStarts
 from workflows.manifests.argo.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolate_hera_context
@@ -31,7 +31,7 @@ from workflows.manifests.argo.steps import (
     shared_pod_settings,
     summary_output,
 )
-from workflows.manifests.metadata import BACKSTOP_NAME, PART_OF_LABELS, Manifest
+from workflows.manifests.metadata import PART_OF_LABELS, Manifest
 from workflows.manifests.settings import MAX_MOUNTED_SECRETS
 from workflows.manifests.sizes import MAX_OBJECT_BYTES, assign_batch_names, describe_exceeded_limit, split_by_size
 from workflows.site import Cluster, Site
@@ -43,6 +43,11 @@ _PASS_INTERVAL_MINUTES = 10  # also the deadline of each pass
 _PARALLEL_ENTRYPOINT = "all"
 _BACKSTOP_COMMAND = "backstop"
 _PING_STEP = "backstop-ping"
+_STARTS_BY_MODE: dict[bool | str, BackstopStarts] = {
+    "notify": BackstopStarts.NOTHING,
+    "continue": BackstopStarts.CONTINUE,
+    "all": BackstopStarts.ALL,
+}
 CLUSTERS_PER_STEP = 100
 """Their names must fit into the environment variable with the step's inputs, and the step must end in ten minutes."""
 
@@ -250,15 +255,12 @@ def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | No
         if cluster.namespace in namespaces and not cluster.trigger:
             untriggered.append(f"{cluster.namespace}/{cluster.name}")
 
-    starts = BackstopStarts.LOST_EVENTS.value  # what `backstop: true` stands for
-    if isinstance(site.backstop_mode, str):
-        starts = site.backstop_mode
     values = {
         "namespaces": ",".join(namespaces),
         "controlPlanes": _format_control_planes(site, clusters, namespaces),
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
         "skipClusters": ",".join(untriggered),
-        "starts": starts,
+        "starts": _STARTS_BY_MODE.get(site.backstop_mode, BackstopStarts.LOST_EVENTS).value,
         "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",
         "instanceId": site.argo.instance_id,

@@ -136,10 +136,18 @@ def _find_unsafe_changes(site: Site, generated: Manifest, customized: Manifest) 
     yield from _check_spec(old, new)
 
     # The backstop looks up finished runs, and so do the user's own Workflows, which run as `submitter`.
-    needs_run_history = bool(site.backstop_mode) or "submitter" in site.service_accounts
-    if needs_run_history and new.get("ttlStrategy") != old["ttlStrategy"]:
-        yield "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
+    if _shortens_retention(old["ttlStrategy"], new.get("ttlStrategy") or {}):
+        problem = "shortens ttlStrategy, but {} would take a deleted run for one that never started"
+        if "submitter" in site.service_accounts:
+            yield problem.format("rollout steps")
+        elif site.backstop_starts_runs:
+            yield problem.format("the backstop") + " (`backstop: false` turns it off)"
     yield from _check_templates(old, new)
+
+
+def _shortens_retention(old: Manifest, new: Manifest) -> bool:
+    """Return whether a finished run may be deleted sooner. A field that is left out gets the controller's default."""
+    return any(new.get(field, 0) < seconds for field, seconds in old.items())
 
 
 def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:

@@ -12,7 +12,6 @@ STORAGE_ACCOUNT = "capi-rollout-storage-step"  # unlike that of hooks, it may re
 DRILL_ACCOUNT = "capi-rollout-drill"  # a drill's own steps; it may only read
 SENSOR_ACCOUNT = "capi-rollout-sensor"
 EVENT_SOURCE_ACCOUNT = "capi-rollout-event-source"
-BACKSTOP_NAME = "capi-rollout-backstop"  # also the name of its WorkflowTemplate and CronWorkflow
 
 SYNC_WAVE = "argocd.argoproj.io/sync-wave"
 PART_OF_LABELS = {"app.kubernetes.io/part-of": "capi-rollout"}

@@ -27,6 +27,7 @@ from guards.kube.access import LEASE, ROLLOUT_PERMIT, Kind
 from guards.kube.argo.applied import CONFIG_MAP
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
+    BACKSTOP_START_RULES,
     DRILL_RULES,
     EVENT_SOURCE_VERBS,
     GUARDS_RULES,
@@ -44,6 +45,7 @@ from guards.kube.rbac import (
 )
 from guards.shared.argo.hooks import Phase
 from guards.shared.naming import (
+    BACKSTOP_NAME,
     GUARDS_ACCOUNT,
     SUBMITTER_ACCOUNT,
     attention_lease_name,
@@ -54,7 +56,6 @@ from guards.shared.naming import (
 from workflows.manifests import checks, settings
 from workflows.manifests.argo import talosctl
 from workflows.manifests.metadata import (
-    BACKSTOP_NAME,
     DRILL_ACCOUNT,
     EVENT_SOURCE_ACCOUNT,
     REMEDIATOR_ACCOUNT,
@@ -186,7 +187,8 @@ def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
     if site.has_trigger:
         yield BoundRole(SENSOR_ACCOUNT, site.argo.namespace, SENSOR_RULES, service_account_names=(SENSOR_ACCOUNT,))
     if site.backstop_mode:
-        yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP_NAME,))
+        rules = BACKSTOP_RUN_RULES + (BACKSTOP_START_RULES if site.backstop_starts_runs else ())
+        yield BoundRole(f"{BACKSTOP_NAME}-run", site.argo.namespace, rules, (BACKSTOP_NAME,))
         yield from _settings_roles(site, BACKSTOP_NAME)
     if "submitter" in site.service_accounts:
         yield BoundRole(SUBMITTER_ACCOUNT, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER_ACCOUNT,))

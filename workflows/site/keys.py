@@ -158,6 +158,10 @@ class SiteKeys(ConfigSection):
         return "continue" if self.events.enabled else "notify"
 
     @property
+    def backstop_starts_runs(self) -> bool:
+        return self.backstop_mode not in (False, "notify")
+
+    @property
     def namespaces(self) -> tuple[str, ...]:
         """Namespaces that hold Clusters, in the order of the file."""
         return tuple(dict.fromkeys(cluster.namespace for cluster in self.clusters))

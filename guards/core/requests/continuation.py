@@ -73,8 +73,8 @@ def arguments_of_next_run(
     """Return the arguments of the run that the backstop may start, or None. Preflight may still refuse it."""
     snapshot = poll.snapshot
     request = record.request
-    if starts is BackstopStarts.LOST_EVENTS:
-        return None  # this setting only makes up for missed triggers, see `lost_events`
+    if starts not in (BackstopStarts.CONTINUE, BackstopStarts.ALL):
+        return None  # the other settings at most make up for missed triggers, see `lost_events`
     if record.cluster_uid != snapshot.cluster.uid or snapshot.backup_restore_evidence:
         return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
     if record.pending_run_name:

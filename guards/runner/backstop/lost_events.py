@@ -23,7 +23,7 @@ from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
-from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters
+from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters, BackstopStarts
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class LostEventCheck:
     parameters: BackstopParameters
 
     def start_missed_runs(self) -> Iterator[BackstopReport]:
-        if self.parameters.control_planes == (NO_CONTROL_PLANES,):
+        if self.parameters.starts is BackstopStarts.NOTHING or self.parameters.control_planes == (NO_CONTROL_PLANES,):
             return
 
         entries = list(self.parameters.control_planes)

@@ -109,7 +109,7 @@ def listed(run, word):
         ({"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None),
         ({"backstop": "all"}, {"changed": []}, "no machine"),
         ({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false"),
-        ({"events": {"enabled": False}}, {}, "events and backstop"),
+        ({"events": {"enabled": False}}, {}, "events are off"),
         ({"events": {"enabled": False}, "backstop": True}, {}, None),
         ({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters"),
         ({}, {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}}, "other parameters"),

@@ -10,6 +10,7 @@ from ci.cluster.settings import ROOT
 from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
+    BACKSTOP_START_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
     RUN_RULES,
@@ -99,7 +100,7 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-drill", "lab"): table(
             *select_read_only_rules(cluster_rbac_rules(DEV, (), providers=(TALOS_CONTROL_PLANE,)))
         ),
-        ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
+        ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES, *BACKSTOP_START_RULES),
         ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
         ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ())),
     }

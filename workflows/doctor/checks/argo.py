@@ -12,17 +12,17 @@ Workflow and sets the run's outcome.
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.access import CRON_WORKFLOW, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list, get_str
 from guards.kube.ports import Object
-from guards.shared.naming import INSTANCE_LABEL, RUN_RETENTION, WORKFLOW_TEMPLATE
+from guards.shared.naming import BACKSTOP_NAME, INSTANCE_LABEL, RUN_RETENTION, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import check_release, find_deployments
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
 from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
+from workflows.doctor.kinds import CONFIG_MAP, SENSOR
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
 from workflows.doctor.workflow_defaults import (
     CAN_QUEUE_RUNS,
@@ -30,7 +30,6 @@ from workflows.doctor.workflow_defaults import (
     SettingEffect,
     find_default_effects,
 )
-from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.submission.workflow import APPLY_COMMAND
 
 EXPORT_COMMAND = "capi-rollout export"

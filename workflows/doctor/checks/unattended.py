@@ -10,19 +10,17 @@ from datetime import datetime
 
 from guards.core.requests.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
 from guards.core.wording import join_truncated
-from guards.kube.access import MACHINE, SECRET
+from guards.kube.access import CRON_WORKFLOW, MACHINE, SECRET
 from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting
 from guards.parameters import Parameters
 from guards.runner.backstop.expiries import read_expiry_dates
 from guards.shared.messages.cli_hints import CRON_WORKFLOWS
 from guards.shared.messages.remedies import Remedy
-from guards.shared.naming import CLUSTER_LABEL, talosconfig_key
+from guards.shared.naming import BACKSTOP_NAME, CLUSTER_LABEL, talosconfig_key
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import CRON_WORKFLOW
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.manifests.backstop import kubeconfig_secret_names, talos_secret_names
-from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Cluster, Site
 
 
@@ -38,13 +36,14 @@ def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
     elif not facts.site.backstop_mode:
         message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
         message = "; ".join([message, *describe_unreported(facts.site)])
-        yield warning_row(message, "set `backstop: continue` in rollout.yaml")
+        yield warning_row(message, "remove `backstop: false` from rollout.yaml")
     elif cron is None:
         yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)
     elif get_field(cron, "spec", "suspend"):
         yield warning_row(f"{subject} is suspended", f"argo cron resume -n {namespace} {BACKSTOP_NAME}")
     else:
-        yield good("; ".join([f"{subject} is scheduled", *describe_unreported(facts.site)]))
+        limit = "" if facts.site.backstop_starts_runs else ", and only notifies, because events.enabled is false"
+        yield good("; ".join([f"{subject} is scheduled{limit}", *describe_unreported(facts.site)]))
 
 
 def describe_unreported(site: Site) -> Iterator[str]:

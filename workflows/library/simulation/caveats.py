@@ -80,8 +80,8 @@ def why_submit_is_needed(
     """Return why neither the Sensor nor the backstop would start the simulated run, or "" if one of them would."""
     if not cluster.trigger:
         return "the cluster has trigger: false"
-    if not (site.has_trigger or site.backstop_mode):
-        return "events and backstop are off"
+    if not (site.has_trigger or site.backstop_starts_runs):
+        return "events are off, and no backstop starts runs"
 
     if blueprint.control_plane not in changed_pools:
         has_work = any(not (pool.exempt and parameters.enforce) for pool in changed_pools)

@@ -17,10 +17,9 @@ import yaml
 from ci.cluster import argo
 from ci.cluster.settings import ARGO_NAMESPACE, KUBECONFIG
 from guards.runner.follower import read_run_result
-from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
+from guards.shared.naming import BACKSTOP_NAME, INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from tests.system.cluster.support.management import SITE, Management, Object, Run, wait_for
 from workflows import export
-from workflows.manifests.metadata import BACKSTOP_NAME
 from workflows.site import Site, load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]

@@ -12,6 +12,7 @@ import pytest
 from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
+    BACKSTOP_START_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
     RUN_RULES,
@@ -47,7 +48,7 @@ TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (EVENT_SOURCE, CLUSTERS): EVENT_SOURCE_RULES,
     (EVENT_SOURCE, RUNS): (),
     (BACKSTOP, CLUSTERS): backstop_rbac_rules(POLLED, LEASES, ()),
-    (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
+    (BACKSTOP, RUNS): (*BACKSTOP_RUN_RULES, *BACKSTOP_START_RULES),
     (DRILL, CLUSTERS): select_read_only_rules(cluster_rbac_rules(MACHINES, (), providers=(TALOS_CONTROL_PLANE,))),
     (DRILL, RUNS): DRILL_RULES,
 }
