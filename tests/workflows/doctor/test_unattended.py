@@ -186,6 +186,6 @@ def test_doctor_reports_a_suspended_left_over_or_missing_backstop(doctor, cluste
     configured(folder, backstop=False, backstopPing=None)
     assert "delete" in problems(doctor, "backstop")[1][0]
     cluster.remove("CronWorkflow", "")
-    assert "backstop: continue" in problems(doctor, "backstop")[1][0]
+    assert "backstop: false" in problems(doctor, "backstop")[1][0]
     configured(folder)
     assert "does not exist" in problems(doctor, "backstop")[1][0]

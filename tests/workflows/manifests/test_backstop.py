@@ -1,6 +1,6 @@
 """Tests of the exported backstop (periodic resync) CronWorkflow.
 
-It is off by default, has its own ServiceAccount, replaces a hung pass, and only references its WorkflowTemplate.
+It is on by default, has its own ServiceAccount, replaces a hung pass, and only references its WorkflowTemplate.
 """
 
 from typing import Any
@@ -13,12 +13,18 @@ from tests.support.export.fleets import fleet
 from tests.workflows.manifests.reading import part
 from tests.workflows.manifests.test_control_planes import site as site_with
 from workflows.exporter.overlay import required_kustomizations
+from workflows.exporter.setting_notes import collect_setting_notes
 from workflows.manifests import rbac
 from workflows.manifests.backstop import exported_templates, workflow_template
 from workflows.site import Site
 
 TEMPLATE = "argo-workflows/capi-rollout-backstop-workflowtemplate.yaml"
 CRON = "capi-rollout/cron-workflow-capi-rollout.yaml"
+INFRASTRUCTURE = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+SHORT = {
+    "image": {"name": "registry.test/guards", "tag": "1"},
+    "clusters": [{"name": "lab", "infrastructure": INFRASTRUCTURE}],
+}
 
 
 @pytest.fixture
@@ -27,9 +33,13 @@ def backstop(rich_files: Any) -> dict[str, Any]:
 
 
 @pytest.mark.thorough
-def test_periodic_resync_cron_workflow_is_not_exported_by_default(files: Any) -> None:
-    assert not [name for name in files if "backstop" in name or "cron" in name]
-    assert "backstop" not in repr(files)
+@pytest.mark.parametrize(("settings", "is_exported"), [({}, True), ({"backstop": False}, False)])
+def test_backstop_is_exported_unless_it_is_turned_off(settings: dict[str, Any], is_exported: bool) -> None:
+    site = Site.model_validate(SHORT | settings)
+    files = [name for content in required_kustomizations(site).values() for name in content.get("resources", ())]
+
+    assert (CRON.partition("/")[2] in files) is is_exported
+    assert any("backstop" in role.name for role in rbac.list_bound_roles(site)) is is_exported
 
 
 def test_periodic_resync_manifests_are_listed_in_the_kustomizations(rich_site: Site) -> None:
@@ -104,14 +114,49 @@ def secrets_of(step: dict[str, Any]) -> set[str]:
 @pytest.mark.parametrize(("value", "starts"), [(True, "lost-events"), ("continue", "continue"), ("all", "all")])
 def test_config_value_selects_the_runs_to_start(value: Any, starts: str) -> None:
     step = part(workflow_template(site_with(backstop=value)), "backstop")
-    assert (inputs_of(step)["starts"], secrets_of(step)) == (starts, set())
+    assert (inputs_of(step)["starts"], secrets_of(step)) == (starts, {"capi-rollout-kubeconfigs"})
+
+
+@pytest.mark.parametrize(
+    ("settings", "starts", "advice"),
+    [
+        ({}, "continue", "continue"),
+        ({"events": {"enabled": False}}, "nothing", "none"),
+        ({"events": {"enabled": False}, "backstop": "continue"}, "continue", "continue"),
+        ({"events": {"enabled": False}, "backstop": True}, "lost-events", "lost-events"),
+    ],
+)
+@pytest.mark.thorough
+def test_default_starts_runs_only_with_events(settings: dict[str, Any], starts: str, advice: str) -> None:
+    site = Site.model_validate(SHORT | settings)
+    (rules,) = (rules for name, _, rules, _ in rbac.list_bound_roles(site) if name == "capi-rollout-backstop-run")
+
+    assert inputs_of(part(workflow_template(site), "backstop"))["starts"] == starts
+    assert site.parameters_of("default", "lab")["automaticRuns"] == advice
+    assert any(rule.allows("create", "argoproj.io", "workflows") for rule in rules) is (starts != "nothing")
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_noted"),
+    [
+        ({}, False),
+        ({"backstop": False}, False),
+        ({"events": {"enabled": False}}, True),
+        ({"events": {"enabled": False}, "backstop": False}, True),
+        ({"events": {"enabled": False}, "backstop": True}, False),
+    ],
+)
+@pytest.mark.thorough
+def test_export_says_if_nothing_starts_runs(settings: dict[str, Any], is_noted: bool) -> None:
+    notes = collect_setting_notes(Site.model_validate(SHORT | settings))
+    assert any("capi-rollout submit" in note and "backstop" in note for note in notes) is is_noted
 
 
 def test_unsupported_control_plane_is_polled_but_not_listed() -> None:
     site = site_with(backstop="all", controlPlaneProvider="other")
     assert inputs_of(part(workflow_template(site), "backstop"))["controlPlanes"] == "none"
     (rules,) = (rules for name, _, rules, _ in rbac.list_bound_roles(site) if name == "capi-rollout-backstop")
-    assert {rule.group for rule in rules} == {"cluster.x-k8s.io", "coordination.k8s.io"}
+    assert {rule.group for rule in rules} == {"cluster.x-k8s.io", "coordination.k8s.io", "capi-rollout.github.io"}
 
 
 @pytest.mark.thorough

@@ -180,7 +180,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
     workflows, results = ("argoproj.io", "workflows"), ("argoproj.io", "workflowtaskresults")
     rights = granted(rich_files["capi-rollout/rbac.yaml"])
     by_name = {resource for access in rights.values() for _, resource, _, name in access if name}
-    assert by_name == {"leases", "rolloutpermits", "rolloutpermits/status", "workflowtemplates"}
+    assert by_name == {"leases", "rolloutpermits", "rolloutpermits/status", "workflowtemplates", "cronworkflows"}
     access = {where: {right[:3] for right in found} for where, found in rights.items()}
 
     assert access["capi-rollout-event-source", "default"] == {(*control_planes, "list"), (*control_planes, "watch")}
@@ -201,6 +201,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
     assert access["capi-rollout-backstop", "argo"] == {
         *((*workflows, verb) for verb in ("get", "list", "create")),
         ("argoproj.io", "workflowtemplates", "get"),
+        ("argoproj.io", "cronworkflows", "get"),
         *((*results, verb) for verb in ("create", "patch")),
     }
 
