@@ -275,9 +275,6 @@ class Parameters(BaseModel):
     reboot_freed: Switch = template_field(
         "false", description="Reboot each freed Sidero host that has no power management."
     )
-    stop_until_submit: Switch = template_field(
-        "false", description="A stop lasts until a person starts a run, and no commit ends it."
-    )
     waive: Waivers = template_field("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
     deadline: Duration = template_field(
         "0s", description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo."

@@ -297,7 +297,7 @@ last-run:
     `--acknowledge`.
 stopped:
   means: A person has stopped the rollout, or has terminated or deleted a run. Each pool stays held until a person's run for it passes preflight.
-    [Without `stopUntilSubmit`](design/decisions.md#without-stopuntilsubmit), a new spec also ends its stop.
+    No commit ends the stop, not even a revert.
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:

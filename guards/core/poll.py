@@ -89,7 +89,7 @@ class Poll(Memoizing):
 
     def is_stopped(self, pool: Pool) -> bool:
         """Return whether an earlier stop keeps this run from rolling out the pool."""
-        return self.run_state.workflow.earlier_stop.holds(self.snapshot, pool)
+        return self.run_state.workflow.earlier_stop.holds(pool)
 
     @cached_property
     def skipped_pools(self) -> tuple[Pool, ...]:

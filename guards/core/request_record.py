@@ -15,8 +15,7 @@ The record is immutable, and each `with_*` function returns a changed copy. For 
    the request. It would not if a person had stopped the run, which `with_stop` records.
 3. Once nothing is left to do, the backstop clears the request by passing None to `with_request`.
 
-A stop is kept apart from the request, and outlasts it until `without_stop` lifts it for a person's run. With
-`stopUntilSubmit` it holds every spec, and otherwise only those that were stopped.
+A stop is kept apart from the request, and outlasts it until `without_stop` lifts it for a person's run.
 """
 
 import hashlib
@@ -27,7 +26,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
-from guards.core.observations import PENDING_VERSION, MachineSpec, Stop, is_same_spec, machine_spec
+from guards.core.observations import Stop
 from guards.parameters import SCOPES, Scope
 from guards.shared.stored import stored_as
 
@@ -37,7 +36,6 @@ RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"
 
 _FINGERPRINT_LENGTH = 12  # hex digits; fingerprints are stored, so another length would look like a changed spec
-_MAX_EARLIER_SPECS = 10  # for each pool; a script may stop and revert for years, and the Lease's size is limited
 
 
 class Origin(StrEnum):
@@ -119,10 +117,6 @@ class RolloutRequest:
     """The number of outdated machines when it began."""
     no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0
     """The number of consecutive backstop runs before this one that replaced no machine."""
-    pools: Mapping[str, tuple[int, MachineSpec]] = field(default_factory=dict)
-    """The generation and the spec of each pool when it began, by `Pool.reference`. See `with_observed_specs`."""
-    outdated_pools: tuple[str, ...] = ()
-    """The pools in its scope that it had to roll out, by `Pool.reference`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,8 +136,7 @@ class RequestRecord:
     """
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
-    stop: Stop | None = None
-    """What is stopped. An earlier release has stored only `run_ending`, so read it through `stop_of`."""
+    stop: Stop = field(default_factory=Stop)
     pending_run_name: Annotated[str, stored_as("started")] = ""
     """The name of a run that the backstop has created, and that has not reached its preflight yet.
 
@@ -216,147 +209,35 @@ def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequ
         cluster_uid=snapshot.cluster.uid,
         request=request,
         run_ending=None,
-        stop=stop_of(record) if record.run_ending is Ending.STOPPED else record.stop,
         pending_run_name="",
         waiting_since=None,
         notified_at_by_topic=notified,
     )
 
 
-def stop_of(record: RequestRecord) -> Stop:
-    if record.stop is not None:
-        return record.stop
-    return Stop(scopes=SCOPES) if record.run_ending is Ending.STOPPED else Stop()
-
-
 def stopped_pools(record: RequestRecord, snapshot: Snapshot) -> list[Pool]:
     """Return the pools that are stopped now, whether or not they have machines to replace."""
-    stop = stop_of(record)
-    return [pool for pool in snapshot.pools if stop.holds(snapshot, pool)]
+    return [pool for pool in snapshot.pools if record.stop.holds(pool)]
 
 
-def outdated_pools(snapshot: Snapshot, scope: Scope = Scope.ALL) -> tuple[str, ...]:
-    """Return the references of the pools that have an outdated machine, or whose controller has not said so yet."""
-    references = []
-    for pool in snapshot.pools:
-        is_unknown = pool.unknown_state_reasons or pool.pending_upgrade_message
-        is_outdated = any(machine.outdated_reasons for machine in snapshot.machines_in_pool(pool))
-        if scope in (Scope.ALL, pool.scope) and (is_unknown or is_outdated):
-            references.append(pool.reference)
-    return tuple(references)
-
-
-def with_stop(record: RequestRecord, at: datetime, snapshot: Snapshot | None = None) -> RequestRecord:
-    """Record that a person has stopped the rollout at this time. Without a snapshot, it applies to any spec."""
+def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
+    """Record that a person has stopped the rollout at this time."""
     at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
-    stop = Stop(scopes=SCOPES) if snapshot is None else _stop_of_current_specs(record, at, snapshot)
-    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=stop)
+    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=Stop(scopes=SCOPES))
 
 
-def _stop_of_current_specs(record: RequestRecord, at: datetime, snapshot: Snapshot) -> Stop:
-    """Return the record's stop, extended to the spec that each pool had at this time."""
-    stop = stop_of(with_current_specs(record, snapshot))
-    specs = dict(stop.specs)
-    interrupted = {*stop.interrupted, *outdated_pools(snapshot)}
-    request = record.request
-    pools_of_run = request.outdated_pools if request and record.run_ending is None else ()
-    for pool in snapshot.pools:
-        if not _got_new_spec_after(at, record, snapshot, pool):
-            specs[pool.reference] = machine_spec(snapshot, pool)
-        elif request and pool.reference in pools_of_run:
-            _, stopped_spec = request.pools[pool.reference]
-            stop = _with_earlier_spec(stop, pool, stopped_spec)
-    return replace(stop, specs=specs, interrupted=tuple(sorted(interrupted.union(pools_of_run) & specs.keys())))
-
-
-def _with_earlier_spec(stop: Stop, pool: Pool, spec: MachineSpec) -> Stop:
-    others = [other for other in stop.earlier_specs.get(pool.reference, ()) if other != spec]
-    latest = (*others, spec)[-_MAX_EARLIER_SPECS:]
-    return replace(stop, earlier_specs={**stop.earlier_specs, pool.reference: latest})
-
-
-def _got_new_spec_after(at: datetime, record: RequestRecord, snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool's spec seems newer than a stop that is noticed late, such as Argo's Terminate.
-
-    That is assumed if the pool was edited once since `request.pools` noted it, has another spec, and has a
-    `spec_changed_at` after the stop. After two edits, the first may have been the spec that was stopped, and the second
-    only a change of `replicas`.
-
-    It is no proof, because a new label moves `spec_changed_at` too. `with_observed_specs` rules that mistake out only
-    for the specs that the run has observed.
-    """
-    if record.request is None or pool.reference not in record.request.pools:
-        return False
-    generation, spec = record.request.pools[pool.reference]
-    is_edit_later = pool.spec_changed_at is not None and at < pool.spec_changed_at <= snapshot.server_time
-    return is_edit_later and pool.generation == generation + 1 and not is_same_spec(spec, machine_spec(snapshot, pool))
-
-
-def with_observed_specs(record: RequestRecord, snapshot: Snapshot, generations: Mapping[str, int]) -> RequestRecord:
-    """Note the current specs that the request's run has observed, given their generations by pool UID.
-
-    This only informs `_got_new_spec_after`: those specs are older than the run's stop, even if a new label has moved
-    `Pool.spec_changed_at` since.
-    """
-    if record.request is None:
-        return record
-    pools = dict(record.request.pools)
-    for pool in snapshot.pools:
-        if generations.get(pool.uid) == pool.generation:
-            pools[pool.reference] = (pool.generation, machine_spec(snapshot, pool))
-    return replace(record, request=replace(record.request, pools=pools))
-
-
-def with_current_specs(record: RequestRecord, snapshot: Snapshot) -> RequestRecord:
-    """End the stop of each pool that has a new spec. For the others, add the parts that are known by now.
-
-    An interrupted spec is kept, because a GitOps tool applies it again after a revert by hand. The spec of a pool that
-    was up to date is not, because a later revert to it must go on by itself.
-    """
-    stop = record.stop
-    if stop is None:
-        return record
-    specs = dict(stop.specs)
-    for pool in snapshot.pools:
-        stopped_spec = specs.get(pool.reference)
-        current_spec = machine_spec(snapshot, pool)
-        if stopped_spec is None or PENDING_VERSION in current_spec:
-            continue  # a pending version may be reverted before the pool gets it
-        if not is_same_spec(stopped_spec, current_spec):
-            del specs[pool.reference]
-            if pool.reference in stop.interrupted:
-                stop = _with_earlier_spec(stop, pool, stopped_spec)
-        elif current_spec["version"] == stopped_spec.get(PENDING_VERSION):
-            specs[pool.reference] = current_spec
-        else:
-            specs[pool.reference] = {**current_spec, **stopped_spec}
-    interrupted = tuple(reference for reference in stop.interrupted if reference in specs)
-    return replace(record, stop=replace(stop, specs=specs, interrupted=interrupted))
-
-
-def without_stop(record: RequestRecord, snapshot: Snapshot, scope: Scope) -> RequestRecord:
+def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
     """End the stop of the pools in `scope`."""
-    stop = record.stop
-    if scope is Scope.ALL or stop is None:
-        return replace(record, stop=None)
-    lifted = {pool.reference for pool in snapshot.pools_in_scope(scope)}
-    rest = Stop(
-        specs={reference: spec for reference, spec in stop.specs.items() if reference not in lifted},
-        scopes=tuple(other for other in stop.scopes if other is not scope),
-        interrupted=tuple(reference for reference in stop.interrupted if reference not in lifted),
-        earlier_specs={reference: specs for reference, specs in stop.earlier_specs.items() if reference not in lifted},
-    )
-    return replace(record, stop=rest)
+    kept = tuple(stopped for stopped in record.stop.scopes if scope not in (Scope.ALL, stopped))
+    return replace(record, stop=Stop(scopes=kept))
 
 
-def with_ending(
-    record: RequestRecord, run: str, ending: Ending, at: datetime, snapshot: Snapshot | None = None
-) -> RequestRecord:
-    """Record how the Workflow with the UID `run` has ended. Only a stop needs the snapshot."""
+def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
+    """Record how the Workflow with the UID `run` has ended."""
     if record.run_ending is Ending.STOPPED:
-        return record  # `stop` has recorded the exact time and specs
+        return record  # `stop` has recorded the exact time
     if ending is Ending.STOPPED:
-        return with_stop(record, at, snapshot)  # also before the run has recorded its request
+        return with_stop(record, at)  # also before the run has recorded its request
     if is_request_of_run(record, run):
         return replace(record, run_ending=ending)
     return record

@@ -11,16 +11,12 @@ from datetime import datetime
 from guards.core.explain.other_runs import findings_with_start
 from guards.core.explain.stopped_pools import pools_held_by_stop
 from guards.core.lease_state import LastRun, LeaseState
-from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (
-    Ending,
     Origin,
     RequestRecord,
     is_request_of_run,
-    with_current_specs,
     with_ending,
-    with_observed_specs,
     with_stop,
 )
 from guards.core.requests.admission import (
@@ -38,12 +34,12 @@ from guards.kube.argo.backstop import classify_deliberate_end, classify_ending, 
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import RecordUpdate, read_request_record, update_request_record
+from guards.kube.migrations.stops import was_stopped_without_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, AutomaticRuns, Parameters
 from guards.shared.messages.sentences import format_failure
@@ -69,7 +65,7 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
-        record = with_missed_ending(cluster, parameters, record, last_run, poll.snapshot)
+        record = with_missed_ending(cluster, parameters, record, last_run)
         result = decline_unrequested_run(poll, record, submission, last_run)
         result = result or refuse_run_of_older_workflow(poll, record, submission, submitter_created_at)
         if result:
@@ -93,52 +89,42 @@ def _read_submitter_creation_time(cluster: ManagementCluster, parameters: Parame
 
 
 def with_missed_ending(
-    cluster: ManagementCluster,
-    parameters: Parameters,
-    record: RequestRecord,
-    last_run: LastRun | None,
-    snapshot: Snapshot | None = None,
+    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last_run: LastRun | None
 ) -> RequestRecord:
-    """Add what has ended unrecorded: the stop of a pool that has a new spec, and a run that had no `report` step.
+    """Add the ending of a run that had no `report` step.
 
     Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit.
     """
-    if snapshot:
-        record = with_current_specs(record, snapshot)
-    has_record = record.cluster_uid or record.stopped_at
-    if not has_record and last_run and last_run.exit == Exit.INTERRUPTED:
-        return with_stop(record, last_run.recorded_at)  # a release without the record has stored a stop as a signal
+    if last_run and not (record.cluster_uid or record.stopped_at):
+        workflow = _find_workflow(cluster, parameters, last_run.workflow_name, last_run.run_uid)
+        return with_stop(record, last_run.recorded_at) if was_stopped_without_record(last_run, workflow) else record
     if record.request is None or record.run_ending is not None:
         return record
 
     submission = record.request.submission
     last_seen_at = record.request.started_at
-    ended_record = record
-    if parameters.stop_until_submit:
-        snapshot = None  # a stop then applies to any spec
     if last_run and last_run.run_uid == submission.uid:
         last_seen_at = last_run.recorded_at
-        if snapshot:
-            ended_record = with_observed_specs(record, snapshot, last_run.pool_generations)
 
-    try:
-        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, submission.name)
-    except NotFound:
-        workflow = {}
-
-    # The run's Workflow is gone. Treat that as a deliberate stop, since nothing shows that it was an accident.
-    if get_str(workflow, "metadata", "uid") != submission.uid:
-        return with_ending(
-            ended_record, submission.uid, Ending.STOPPED, _last_held_at(cluster, parameters, last_seen_at), snapshot
-        )
+    workflow = _find_workflow(cluster, parameters, submission.name, submission.uid)
+    if workflow is None:  # treat that as a deliberate stop, since nothing shows that it was an accident
+        return with_stop(record, _last_held_at(cluster, parameters, last_seen_at))
     if not _has_ended(workflow):
         return record
 
     ended_at = get_time(workflow, "status", "finishedAt") or last_seen_at
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
-    ending = classify_ending(workflow, result, last_run, ended_at)
-    return with_ending(ended_record, submission.uid, ending, ended_at, snapshot)
+    return with_ending(record, submission.uid, classify_ending(workflow, result, last_run, ended_at), ended_at)
+
+
+def _find_workflow(cluster: ManagementCluster, parameters: Parameters, name: str, uid: str) -> Object | None:
+    """Return a run's Workflow, or None if it is gone. A repeated event can create another of the same name."""
+    try:
+        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, name)
+    except NotFound:
+        return None
+    return workflow if get_str(workflow, "metadata", "uid") == uid else None
 
 
 def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_at: datetime) -> datetime:
@@ -167,24 +153,12 @@ def record_ending(
 
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-        ending = classify_ending(workflow, result, last_run, now)
-        needs_specs = ending is Ending.STOPPED and not parameters.stop_until_submit
-        snapshot = _try_poll(cluster, clock, parameters) if needs_specs else None
         # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
         if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
-            return with_stop(record, now, snapshot)
-        if ending is Ending.STOPPED and parameters.stop_until_submit and record.run_ending is Ending.STOPPED:
-            return with_stop(record, record.stopped_at or now)  # the CLI of an earlier release has stopped only specs
-        return with_ending(record, parameters.workflow_uid, ending, now, snapshot)
+            return with_stop(record, now)
+        return with_ending(record, parameters.workflow_uid, classify_ending(workflow, result, last_run, now), now)
 
     return _try_update_record(cluster, parameters, add_ending)
-
-
-def _try_poll(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> Snapshot | None:
-    try:
-        return Observer(cluster, clock, parameters).poll()
-    except KubeError:
-        return None
 
 
 def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, lease_state: LeaseState) -> Result:

@@ -213,19 +213,8 @@ def request_stopped() -> Cluster:
     return site
 
 
-def request_stopped_until_submit() -> Cluster:
-    """Simulate the same stop under the rule of `stopUntilSubmit`."""
-    site = Installation(stopUntilSubmit="true")
-    site.push("cp", "w")
-    site.until_removed()
-    site.stop()
-    site.live(1500)
-    site.end_processes()
-    return site
-
-
 def request_stopped_and_changed() -> Cluster:
-    """Simulate a stop of certain specs, and then a commit that gives the workers another spec."""
+    """Simulate a stop, and then a commit that gives the workers another spec."""
     site = Installation()
     site.push("cp", "w")
     site.until_removed()
@@ -291,7 +280,7 @@ def record(config: Path, folder: Path) -> None:
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
     scenarios += retry_offered, retried, stopped, host_released, host_rebooted
-    scenarios += request_stopped_until_submit, request_stopped_and_changed, request_finished
+    scenarios += request_stopped_and_changed, request_finished
     for scenario in (*scenarios, workload_broken, successor_passed, request_stopped, request_continued):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())

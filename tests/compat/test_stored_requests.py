@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from guards.core.request_record import stop_of
 from guards.flags import read_parameters
 from guards.kube.lease.annotations import (
     encode_lease_state,
@@ -40,7 +39,7 @@ def test_stopped_request_keeps_its_generation_and_the_time_of_its_stop():
     assert values(record, "generation ending stopped_at") == (2, "stopped", at("00:01:04"))
     assert values(record.request.submission, "name origin") == ("capi-cp-221ca685-g2", "trigger")
     assert values(record.request.spec_fingerprints, "control_plane workers") == ("b2c94ba0953c", "e1a97b9a204a")
-    assert set(stop_of(record).scopes) == {"control-plane", "workers"}  # at any spec
+    assert set(record.stop.scopes) == {"control-plane", "workers"}  # at any spec
 
 
 def test_continued_request_keeps_its_scope_and_its_notification():

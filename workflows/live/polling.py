@@ -92,7 +92,7 @@ class SituationReader:
         if run and run.is_active:
             request_record = self._request_record
         else:
-            request_record = self.request_record_with_outcome(lease_state, holder, snapshot)
+            request_record = self.request_record_with_outcome(lease_state, holder)
         poll = self._reconstruct_poll(snapshot, lease_state, holder, run, request_record)
 
         return Situation(
@@ -146,9 +146,7 @@ class SituationReader:
         parameters = merge_run_parameters(self.parameters, followed_run)
         return parameters.model_copy(update={"workflow_namespace": self.run_namespace})
 
-    def request_record_with_outcome(
-        self, lease_state: LeaseState, holder: LeaseHolder | None, snapshot: Snapshot | None = None
-    ) -> RequestRecord:
+    def request_record_with_outcome(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
         """Return the record that `read_lease` has read, completed if its run was terminated or deleted.
 
         Such a run had no chance to write to the Lease how it ended.
@@ -157,7 +155,7 @@ class SituationReader:
             return self._request_record  # its Workflow is not gone, but in another namespace
         parameters = self.parameters.model_copy(update={"workflow_namespace": self.run_namespace})
         try:
-            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.last_run, snapshot)
+            return with_missed_ending(self.cluster, parameters, self._request_record, lease_state.last_run)
         except KubeError:
             return self._request_record
 

@@ -84,7 +84,6 @@ def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]
         parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
         parameters["rebootFreed"] = "true"
-    parameters["stopUntilSubmit"] = "true"
 
     if canary := cluster_canary_json(site, cluster):
         parameters["canary"] = canary

@@ -226,8 +226,8 @@ def stop(
 ) -> None:
     """Stop a cluster's rollout: end its active run at once, and the automatic runs that are queued.
 
-    In enforce mode the rollout stays held until you submit a run. Without `stopUntilSubmit`, a new spec also ends the
-    stop of its pool. In watch mode Cluster API keeps replacing machines.
+    The rollout stays held until you submit a run, and so does every later commit. In watch mode Cluster API keeps
+    replacing machines.
     """
     from workflows.status.stop import may_have_machine_to_finish, no_active_run_error, stop_after_machine, stop_now
 

@@ -5,16 +5,12 @@ backstop (the periodic resync) would start another. So the stop is first recorde
 in the queue are ended, and the active run is ended last. Runs that people have queued are left alone.
 
 `stop --after-machine` instead annotates the run's Workflow, so that it finishes the current machine and takes no other.
-If no run has begun, as after a plain `stop`, a new run is started with the annotation already set. The image of an
-earlier release would ignore the annotation and replace every machine, so the command refuses unless the Lease shows
-that the image supports it. The evidence is `Situation.request_record`, in which a run notes the rollout that it was
-asked for. If a run has recorded one, its image is recent enough.
+If no run has begun, as after a plain `stop`, a new run is started with the annotation already set.
 """
 
 from collections.abc import Iterator
 from contextlib import suppress
 
-from guards.core.gate.commands import kubectl
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
@@ -22,11 +18,9 @@ from guards.core.request_record import (
     RequestRecord,
     fingerprint,
     is_request_of_run,
-    stop_of,
     with_generation,
     with_stop,
 )
-from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.exits import Exit
@@ -37,10 +31,9 @@ from guards.kube.fields import get_dict, get_label
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
-from guards.parameters import SCOPES, Scope
-from guards.shared.messages.cli_hints import CLUSTERS
+from guards.parameters import Scope
 from guards.shared.messages.text import printable
-from guards.shared.naming import HOLD_ANNOTATION, INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
+from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import active_overrides, are_all_pools_gated
 from workflows.live.insight import cluster_command
@@ -48,9 +41,7 @@ from workflows.live.next_run import cli_command, continue_command, unacknowledge
 from workflows.live.notices.stopped import (
     can_finish_machine,
     finishable_replacements,
-    finishing_run_prefix,
     list_unfinished_steps,
-    supports_stop_after_machine,
 )
 from workflows.live.run import Run
 from workflows.live.situation import Situation
@@ -65,10 +56,6 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> tuple[bool, li
 
     This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
     """
-    poll = situation.poll
-    if situation.active_run is None and not has_work_left(poll) and not poll.parameters.stop_until_submit:
-        return False, list(_describe_needless_stop(situation))
-
     is_recorded, lines = _record_stop(cluster, situation)
     automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
     lines += _stop_queued_runs(cluster, situation, automatic_runs)
@@ -85,30 +72,6 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> tuple[bool, li
     return is_recorded, [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
 
 
-def _describe_needless_stop(situation: Situation) -> Iterator[str]:
-    """Warn the operator, who may have meant to stop a commit that is not applied yet."""
-    if not situation.poll.parameters.enforce:
-        return
-    if _outlasts_commits(situation):
-        yield "An earlier stop still holds every pool."
-    else:
-        yield "Nothing was stopped, because nothing is outdated. A commit that is applied later will roll out."
-        yield from _ways_to_outlast_a_commit(situation)
-
-
-def _outlasts_commits(situation: Situation) -> bool:
-    """Return whether every pool is stopped at any spec once this command is done."""
-    return situation.poll.parameters.stop_until_submit or set(stop_of(situation.request_record).scopes) == set(SCOPES)
-
-
-def _ways_to_outlast_a_commit(situation: Situation) -> Iterator[str]:
-    poll = situation.poll
-    yield "With `stopUntilSubmit: true` in the config file, a stop lasts until a person starts a run."
-    if poll.snapshot.cluster.hold_annotation is None:
-        yield "To block all runs now, put the cluster on hold:"
-        yield f"  {kubectl(poll, f'annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}=stopped')}"
-
-
 def no_active_run_error(situation: Situation, *, is_recorded: bool) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
     outcome = "but the stop is recorded" if is_recorded else "and this command has recorded no stop"
@@ -122,10 +85,9 @@ def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool
     A failure is printed instead of raised, so that the caller still ends the runs.
     """
     snapshot = situation.poll.snapshot
-    stopped_specs = None if situation.poll.parameters.stop_until_submit else snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
-        return with_generation(with_stop(record, snapshot.server_time, stopped_specs), snapshot)
+        return with_generation(with_stop(record, snapshot.server_time), snapshot)
 
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)
@@ -208,18 +170,14 @@ def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     replacements = finishable_replacements(situation)
     replacement_needs_run = any(needs_run_to_complete(situation.poll, replacement) for replacement in replacements)
     needs_run = has_held_removal or replacement_needs_run
-    outlasts_commits = is_recorded and _outlasts_commits(situation)
 
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
         yield gate_close_line
-    elif (needs_run or outlasts_commits) and not situation.manually_queued_runs:
-        state = "The rollout is held, and so is every later commit" if outlasts_commits else "The rollout is held"
+    elif (needs_run or is_recorded) and not situation.manually_queued_runs:
+        state = "The rollout is held, and so is every later commit" if is_recorded else "The rollout is held"
         yield f"{state}. To continue it later:"
         yield f"  {continue_command(situation)}"
-    if not _outlasts_commits(situation):
-        yield "A commit that gives a pool a new spec will continue its rollout, even if it keeps the stopped change."
-        yield from _ways_to_outlast_a_commit(situation)
 
     for pool in pending_pools:
         if pool.is_exempt:
@@ -252,9 +210,6 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     Raises CommandError before anything is changed.
     """
     run = _find_finishing_run(situation)
-    if not _can_stop_after_machine(situation, run):
-        reason = "the last run has recorded no request, so its image may be too old, and take every machine"
-        raise _refusal_error(situation, reason)
     if run is None:
         failures = unacknowledged_failures(situation)
         if failures:
@@ -283,8 +238,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
 def _find_finishing_run(situation: Situation) -> Run | None:
     """Return the run that should finish the current machine, or None.
 
-    A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
-    already has the annotation.
+    A run that has not begun has no machine yet. It is not chosen unless it already has the annotation.
     """
     for run in (situation.active_run, *situation.queued_runs):
         if run is None or run.shutdown_strategy:
@@ -294,13 +248,6 @@ def _find_finishing_run(situation: Situation) -> Run | None:
         if has_begun or run.stops_after_machine:
             return run
     return None
-
-
-def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
-    """Return whether the image of this run, or else of a new one, is known to obey the annotation."""
-    if run is None:
-        return supports_stop_after_machine(situation)
-    return run.stops_after_machine or is_request_of_run(situation.request_record, run.uid)
 
 
 def _refusal_error(situation: Situation, reason: str) -> CommandError:
@@ -316,7 +263,8 @@ def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> st
     snapshot = situation.poll.snapshot
     request = situation.request_record.request
     # The name is not left to the API server, because the annotation must hold it from the start.
-    name = finishing_run_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
+    suffix = fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
+    name = f"{run_name_prefix(snapshot.cluster.name)}stop-{suffix}"
 
     # Repeat the arguments of the last request, but cover every pool that a run can supervise.
     scope = Scope.WORKERS if snapshot.control_plane_kind_error else Scope.ALL

@@ -60,7 +60,7 @@ def _describe_stop(client: Client, target: Target, poll: Poll, lease_state: Leas
     parameters = poll.parameters.model_copy(update={"workflow_namespace": target.namespace})
     try:
         record = read_request_record(client, parameters)
-        record = with_missed_ending(client, parameters, record, lease_state.last_run, poll.snapshot)
+        record = with_missed_ending(client, parameters, record, lease_state.last_run)
     except KubeError as error:
         return [f"warning: cannot tell whether this run ends a stop: {error}"]
     return _describe_effect_on_stop(poll, record)

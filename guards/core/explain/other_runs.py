@@ -16,7 +16,7 @@ from guards.core.gate.machines.removals import Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
-from guards.core.observations import Stop, machine_spec
+from guards.core.observations import Stop
 from guards.core.poll import (
     Poll,
     is_available,
@@ -36,9 +36,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
 
     workflow = replace(poll.run_state.workflow, is_stopping=False, earlier_stop=Stop(), queued_runs=())
     if poll.run_state.workflow.is_stopping:
-        specs = {pool.reference: machine_spec(poll.snapshot, pool) for pool in poll.snapshot.pools}
-        stop = Stop(scopes=SCOPES) if poll.parameters.stop_until_submit else Stop(specs)
-        workflow = replace(workflow, recorded_stop=stop)  # it is newer than this step's copy of the record
+        workflow = replace(workflow, recorded_stop=Stop(scopes=SCOPES))  # newer than this step's copy of the record
     # Forget what belongs to the current run. In a read-only state, the gate computes no waits of its own.
     run_state = replace(
         poll.run_state,

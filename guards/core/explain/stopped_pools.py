@@ -26,11 +26,7 @@ def pools_held_by_stop(poll: Poll) -> list[Pool]:
     if not poll.parameters.enforce:
         return []
     workflow = poll.run_state.workflow
-    stopped = [
-        pool
-        for pool in poll.snapshot.pools
-        if workflow.is_stopping or workflow.recorded_stop.holds(poll.snapshot, pool)
-    ]
+    stopped = [pool for pool in poll.snapshot.pools if workflow.is_stopping or workflow.recorded_stop.holds(pool)]
     return [pool for pool in stopped if predict_removals(poll, pool)]
 
 
@@ -38,9 +34,7 @@ def stop_outlasts_commit(poll: Poll, remedy: Remedy | None = None) -> bool:
     """Return whether a commit to the control plane would stay held, by a stop that exists or that `remedy` makes."""
     workflow = poll.run_state.workflow
     is_advised = remedy is not None and commands.cli(poll, "stop") in remedy.commands
-    if poll.parameters.stop_until_submit and (workflow.is_stopping or is_advised):
-        return True
-    return Scope.CONTROL_PLANE in workflow.recorded_stop.scopes
+    return workflow.is_stopping or is_advised or Scope.CONTROL_PLANE in workflow.recorded_stop.scopes
 
 
 def successor_note(poll: Poll, pool: Pool) -> str:

@@ -24,7 +24,6 @@ from datetime import datetime
 from guards.core.gate import commands
 from guards.core.lease_state import LastRun
 from guards.core.model import Pool
-from guards.core.observations import machine_spec
 from guards.core.poll import Poll
 from guards.core.request_record import (
     HARMLESS_ENDINGS,
@@ -38,8 +37,6 @@ from guards.core.request_record import (
     fingerprint_specs,
     is_request_of_run,
     known_generation,
-    outdated_pools,
-    stop_of,
     with_generation,
     with_request,
 )
@@ -163,7 +160,7 @@ def refuse_run_of_older_workflow(
         return None
     if any(poll.parameters.covers(pool.scope) for pool in held_pools(poll, record)):
         return _refused_result(poll, "stopped", describe_stop(poll, record))
-    if poll.parameters.stop_until_submit and stop_of(record).scopes:
+    if record.stop.scopes:
         # Even a run with nothing to do would end the stop, and release a commit that has yet to be applied.
         return _refused_result(poll, "stopped", "the rollout was stopped after this run's Workflow had been started")
     return None
@@ -234,8 +231,6 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         is_repair=parameters.repair or bool(parameters.repair_machines),
         outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
-        pools={pool.reference: (pool.generation, machine_spec(snapshot, pool)) for pool in snapshot.pools},
-        outdated_pools=outdated_pools(snapshot, parameters.scope),
     )
 
 

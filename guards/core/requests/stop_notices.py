@@ -7,15 +7,27 @@ from guards.core.gate.replacements.baselines import (
 )
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.model import Snapshot
-from guards.core.observations import machine_spec
+from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord, fingerprint
 from guards.core.requests.stops import held_pools
 from guards.core.workloads import BaselineComparison
+from guards.parameters import Scope
 
 STOP_TOPIC_PREFIX = f"{HELD_TOPIC}-by-stop "
+_SPEC_PART_LENGTH = 12  # topics are stored, so another length would look like a commit
+
+
+def machine_spec(snapshot: Snapshot, pool: Pool) -> dict[str, str]:
+    """Return what the pool's machines are to become, by part. Neither a restore nor a scaling changes that."""
+    parts = pool.spec_parts or {"template": pool.template_fingerprint}
+    spec = {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
+    topology = snapshot.cluster.topology
+    follows_topology = pool.pending_upgrade_message or pool.scope is Scope.CONTROL_PLANE
+    if topology and follows_topology and pool.version != topology.version:
+        spec["upgrade"] = topology.version  # which a ClusterClass is yet to give the pool
+    return spec
 
 
 def stop_topic(snapshot: Snapshot) -> str:

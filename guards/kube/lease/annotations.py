@@ -30,6 +30,7 @@ from guards.exits import Exit
 from guards.kube import legacy
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_annotation
+from guards.kube.migrations.stops import migrate_stop
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
@@ -65,7 +66,9 @@ def parse_lease_state(lease: Object) -> LeaseState:
 
 def parse_request_record(lease: Object) -> RequestRecord:
     """Parse the record of what the last run was asked to do. Raises Malformed."""
-    return load_annotation(lease, REQUEST_KEY, RequestRecord) or RequestRecord()
+    stored = load_annotation(lease, REQUEST_KEY, Object) or {}
+    record: RequestRecord = _validate_json(lease, REQUEST_KEY, RequestRecord, json.dumps(migrate_stop(stored)))
+    return record
 
 
 def _load_remediations(lease: Object) -> tuple[RemediationRecord, ...]:

@@ -19,7 +19,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.observations import Stop, WorkflowState
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, stop_of
+from guards.core.request_record import RequestRecord
 from guards.core.requests import notices
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
@@ -123,8 +123,8 @@ class ClusterPass:
             yield BackstopReport("is being created or deleted")
             return
 
-        record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run, snapshot)
-        poll = build_first_poll(snapshot, lease_state, parameters, stop_of(record))
+        record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run)
+        poll = build_first_poll(snapshot, lease_state, parameters, record.stop)
         has_unfinished_request = record.request is not None and record.run_ending is None
         if runs or has_unfinished_request:
             yield self._notify_if_stalled(poll, record, runs, lease_state)

@@ -45,7 +45,7 @@ class Homelab(World):
         self.git = self._repository
         self.cluster.change_pool_spec(POOL, deletion_order="Oldest")
         timeouts = {"controlPlaneTimeout": "45m", "workersTimeout": "60m"}
-        self.cluster.installed = lambda: {"enforce": "true", "stopUntilSubmit": "true", **timeouts}
+        self.cluster.installed = lambda: {"enforce": "true", **timeouts}
         self.cluster.receiver = self
         self.shown: list[str] = []
         """What the operator has seen, in order."""

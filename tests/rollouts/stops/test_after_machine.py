@@ -52,12 +52,12 @@ def test_soak_and_failing_check_may_outlast_the_timeout(pool, wait):
     assert lab.seconds > 900
 
 
-def test_last_machine_is_a_success():
+def test_last_machine_is_a_success_and_the_next_commit_is_held():
     lab = stopping_at("w-3", "w")
     lab.run().succeeded()
     lab.commit("w")
     lab.advance(5)
-    assert "stopped" not in lab.cli("explain").text
+    assert "[stopped]" in lab.cli("explain").text
 
 
 def test_last_control_plane_machine_is_no_success_while_workers_remain():
@@ -196,20 +196,6 @@ def test_new_run_has_the_recorded_limits_and_the_widest_scope():
     lab.cli(AFTER_MACHINE)
     parameters = lab.run_created().parameters
     assert (parameters.workers_timeout.seconds, parameters.scope) == (540, "all")
-
-
-@pytest.mark.parametrize("is_active", [True, False])
-@pytest.mark.parametrize(
-    "change",
-    [lambda _: RequestRecord(), lambda record: with_submission(record, uid="earlier")],
-    ids=["before the upgrade", "after a downgrade"],
-)
-def test_image_that_would_ignore_the_annotation_is_refused(is_active, change):
-    lab = in_the_first_machine()
-    if not is_active:
-        lab.stop_run()
-    record = update_request_record(lab, lab.last.parameters, change)
-    assert (lab.cli(AFTER_MACHINE).exit, lab.asked_to_stop, lab.request_record) == (3, [], record)
 
 
 def test_it_is_refused_without_the_gate():

@@ -55,10 +55,6 @@ class Installation(Argo):
         self.send_event()
         self.live(60)
 
-    @property
-    def stops_until_submit(self) -> bool:
-        return self.settings.get("stopUntilSubmit") == "true"
-
     # Time
 
     def live(self, seconds: float = HOUR, until=lambda: False) -> None:
@@ -227,8 +223,7 @@ class Installation(Argo):
         finally:
             self.client = "step"
         self.note(f"stop {flags}: {output}")
-        has_something_to_stop = self.stops_until_submit or not all(each.up_to_date for each in self.machines())
-        if output.exit == 0 or (has_something_to_stop and "Nothing was changed" not in output.text):
+        if "Nothing was changed" not in output.text:
             self.referee.stopped()
         return output.text
 
@@ -299,18 +294,14 @@ class Installation(Argo):
             self.touch(lease)
         self.referee.forgot()
 
-    def store_as_earlier_release(self) -> None:
-        """Leave the record of a stop as a release that stored no specs would have."""
+    def store_stop_as(self, stop: dict | None) -> None:
+        """Replace the JSON of the recorded stop, as with that of another format."""
         lease = self.find("Lease", LEASE)
         record = json.loads(lease.annotations["capi-rollout/request"])
-        if record.get("ending") != "stopped":
-            return
-        self.note("the stop is from an earlier release")
+        self.note(f"the stop is stored as {stop}")
         record.pop("stop", None)
-        record.get("request", {}).pop("pools", None)
-        lease.annotations["capi-rollout/request"] = json.dumps(record)
+        lease.annotations["capi-rollout/request"] = json.dumps(record | ({} if stop is None else {"stop": stop}))
         self.touch(lease)
-        self.referee.stops.stored_by_earlier_release()
 
     # Observations
 

@@ -4,7 +4,7 @@
 2. A commit that does not boot costs one machine.
 3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
-5. A stop holds. `stop_judges` has that rule, with and without `stopUntilSubmit`.
+5. A stop holds. `stop_judges` has that rule.
 """
 
 import re
@@ -12,7 +12,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
-from tests.rollouts.unattended.stop_judges import PEOPLE, LastingStopJudge, SpecStopJudge
+from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge
 from tests.support.rollouts.lab import DAY, HOUR
 
 ACCIDENTS = ("lost-pod", "full")
@@ -33,7 +33,7 @@ class RequestJudge:
         self.site = site
         self.last_change = 0.0
         self.request: Request | None = None
-        self.stops = LastingStopJudge(site) if site.stops_until_submit else SpecStopJudge(site)
+        self.stops = StopJudge(site)
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -55,7 +55,6 @@ class RequestJudge:
     def committed(self, pools) -> None:
         """The machines of these pools have got a new spec."""
         self._check_grants()
-        self.stops.committed(pools)
         self.new_changes |= set(pools)
         if "cp" in pools:
             self.has_new_commit, self._committed_at = True, self.site.seconds

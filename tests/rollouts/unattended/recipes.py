@@ -5,15 +5,10 @@ import shlex
 from types import SimpleNamespace
 from unittest.mock import patch
 
-import pytest
-
 from guards.shared.check_specs import encode_checks
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.unattended.installation import Installation
 from tests.support.workloads import WithWorkloads
-
-KEY = {"stopUntilSubmit": "true"}
-with_and_without_key = pytest.mark.parametrize("key", [KEY, {}], ids=["key", "no key"])
 
 
 class WithDaemonSet(WithWorkloads, Installation):

@@ -250,7 +250,7 @@ class Sequence:
     def stop_of_an_earlier_release(self):
         self.stop_between_runs()
         if not self.site.unfinished:
-            self.site.store_as_earlier_release()
+            self.site.store_stop_as(None)
 
     @event
     def version_bump(self):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.rollouts.unattended.installation import PASS, Installation
-from tests.rollouts.unattended.test_stopped_pools import settle, stopped_workers
-from tests.support.rollouts.harness import NEW
+from tests.rollouts.unattended.installation import Installation
+from tests.rollouts.unattended.test_stopped_pools import release_control_plane, stopped_workers
+from tests.support.rollouts.harness import CP, NEW
 
 pytestmark = pytest.mark.thorough
 
@@ -69,31 +69,12 @@ def test_a_worker_commit_after_an_accident_is_not_rolled_out(install):
     assert site.advised("capi-rollout submit")
 
 
-@pytest.mark.parametrize("is_stopped_first", [True, False], ids=["stop, then upgrade", "upgrade, then stop"])
-def test_a_version_that_is_reverted_before_the_workers_get_it_ends_no_stop(install, is_stopped_first):
-    if is_stopped_first:
-        site = stopped_workers(install, "continue", kind=Classy, provider="kubeadm")
-    else:
-        site = install("continue", kind=Classy, provider="kubeadm")
-        site.push("w")
-    old_version, removed_workers = site.pool("cp").template.version, set(site.removed)
-    site.set_version(NEW)
-    site.until_removed()
-    if not is_stopped_first:
-        site.stop()
-        site.live(PASS)
-    site.set_version(old_version)
-    settle(site)
-    site.live(PASS)
-    assert {name for name in site.removed if name.startswith("w-")} == removed_workers
-
-
-def test_a_new_version_ends_the_stop_of_the_workers_that_get_it(install):
-    site = stopped_workers(install, "continue", kind=Classy, provider="kubeadm")
+def test_stopped_workers_stay_held_when_they_get_a_new_version(install):
+    site = release_control_plane(stopped_workers(install, "continue", kind=Classy, provider="kubeadm"))
     site.set_version(NEW)
     site.live(until=lambda: len(site.removed) == 4)
     site.live(120)
     site.change_pool_spec("w", version=NEW)
     site.referee.committed(["w"])
     site.live()
-    assert "w-2" in site.removed
+    assert site.removed == ["w-1", *CP]

@@ -1,6 +1,4 @@
-"""With `stopUntilSubmit`, no machine goes after a stop until a person starts a run."""
-
-from functools import partial
+"""No machine goes after a stop until a person starts a run."""
 
 import pytest
 
@@ -17,11 +15,6 @@ from tests.support.rollouts.lab import DAY
 pytestmark = pytest.mark.thorough
 
 
-@pytest.fixture
-def lasting(install):
-    return partial(install, stopUntilSubmit="true")
-
-
 def assert_submit_finishes(site):
     site.submit()
     assert settle(site).exit == 0
@@ -29,8 +22,8 @@ def assert_submit_finishes(site):
 
 
 @pytest.mark.parametrize("how", ["command", "stop", "terminate", "delete"])
-def test_a_version_bump_of_every_pool_stays_held(lasting, how):
-    site = stopped_workers(lasting, "all" if how == "command" else None, how)
+def test_a_version_bump_of_every_pool_stays_held(install, how):
+    site = stopped_workers(install, "all" if how == "command" else None, how)
     site.push("w", "cp")
     assert "[stopped]" in settle(site).sentence
     site.live(3 * PASS)
@@ -39,8 +32,8 @@ def test_a_version_bump_of_every_pool_stays_held(lasting, how):
 
 
 @pytest.mark.parametrize("how", ["command", "terminate"])
-def test_neither_a_revert_nor_the_self_heal_after_it_ends_a_stop(lasting, how):
-    site, old_config, stopped_config = stopped_control_plane(lasting, how)
+def test_neither_a_revert_nor_the_self_heal_after_it_ends_a_stop(install, how):
+    site, old_config, stopped_config = stopped_control_plane(install, how)
     for config in (old_config, stopped_config, old_config):
         site.push_config("cp", config)
         assert "[stopped]" in settle(site).sentence
@@ -50,11 +43,10 @@ def test_neither_a_revert_nor_the_self_heal_after_it_ends_a_stop(lasting, how):
 
 
 @pytest.mark.parametrize(("flags", "is_lost"), [("", False), ("--after-machine", True)])
-def test_a_stop_before_the_sync_holds_the_commit(lasting, flags, is_lost):
-    site = lasting("all")
+def test_a_stop_before_the_sync_holds_the_commit(install, flags, is_lost):
+    site = install("all")
     text = site.stop(flags)
     assert all(words in text for words in ("every later commit", "capi-rollout submit"))
-    assert "stopUntilSubmit" not in text
     site.live(120)
     site.push("cp", "w", is_lost=is_lost)
     site.live(4 * PASS)
@@ -62,8 +54,8 @@ def test_a_stop_before_the_sync_holds_the_commit(lasting, flags, is_lost):
     assert_submit_finishes(site)
 
 
-def test_a_stop_outlasts_harmless_runs_the_ttl_and_a_restore(lasting):
-    site = lasting("all")
+def test_a_stop_outlasts_harmless_runs_the_ttl_and_a_restore(install):
+    site = install("all")
     site.stop()
     site.push_replicas("cp", 5)
     assert settle(site).exit == 0
@@ -75,8 +67,8 @@ def test_a_stop_outlasts_harmless_runs_the_ttl_and_a_restore(lasting):
     assert not site.removed
 
 
-def test_a_pool_that_had_no_machines_at_the_stop_is_held_too(lasting):
-    site = lasting("all", workers={"w": 2, "x": 0})
+def test_a_pool_that_had_no_machines_at_the_stop_is_held_too(install):
+    site = install("all", workers={"w": 2, "x": 0})
     site.stop()
     site.push_replicas("x", 1)
     site.live(PASS)
@@ -85,8 +77,8 @@ def test_a_pool_that_had_no_machines_at_the_stop_is_held_too(lasting):
     assert not site.removed
 
 
-def test_an_upgrade_of_a_cluster_class_stays_held(lasting):
-    site = lasting("all", kind=Classy, provider="kubeadm")
+def test_an_upgrade_of_a_cluster_class_stays_held(install):
+    site = install("all", kind=Classy, provider="kubeadm")
     site.stop()
     site.live(5)
     site.set_version("v1.36.0")
@@ -95,8 +87,8 @@ def test_an_upgrade_of_a_cluster_class_stays_held(lasting):
 
 
 @pytest.mark.parametrize("scope", ["all", "control-plane", "workers"])
-def test_a_run_with_nothing_to_do_ends_the_stop_of_both_scopes(lasting, scope):
-    site = lasting(None)
+def test_a_run_with_nothing_to_do_ends_the_stop_of_both_scopes(install, scope):
+    site = install(None)
     site.stop()
     site.live(5)
     site.submit(scope=scope)
@@ -106,8 +98,8 @@ def test_a_run_with_nothing_to_do_ends_the_stop_of_both_scopes(lasting, scope):
     assert site.converged
 
 
-def test_a_run_of_the_control_plane_leaves_outdated_workers_stopped(lasting):
-    site = stopped_workers(lasting, "all")
+def test_a_run_of_the_control_plane_leaves_outdated_workers_stopped(install):
+    site = stopped_workers(install, "all")
     site.submit(scope="control-plane")
     settle(site)
     site.push("cp", "w")
@@ -116,8 +108,8 @@ def test_a_run_of_the_control_plane_leaves_outdated_workers_stopped(lasting):
     assert site.removed == ["w-1", *CP]
 
 
-def test_a_run_of_the_control_plane_leaves_paused_workers_stopped(lasting):
-    site = lasting("all")
+def test_a_run_of_the_control_plane_leaves_paused_workers_stopped(install):
+    site = install("all")
     faults.pause(site, "MachineDeployment", "w")
     site.stop()
     site.live(5)
@@ -129,8 +121,8 @@ def test_a_run_of_the_control_plane_leaves_paused_workers_stopped(lasting):
     assert site.removed == CP
 
 
-def test_a_refused_run_ends_no_stop(lasting):
-    site = stopped_workers(lasting, "continue")
+def test_a_refused_run_ends_no_stop(install):
+    site = stopped_workers(install, "continue")
     site.hold()
     site.submit()
     assert "[hold]" in settle(site).sentence
@@ -140,8 +132,8 @@ def test_a_refused_run_ends_no_stop(lasting):
     assert site.removed == ["w-1"]
 
 
-def test_a_repair_replaces_the_broken_machine_and_ends_no_stop(lasting):
-    site = lasting("all", workers={"w": 3})
+def test_a_repair_replaces_the_broken_machine_and_ends_no_stop(install):
+    site = install("all", workers={"w": 3})
     site.push("w")
     site.submit()
     site.until_removed()
@@ -156,8 +148,8 @@ def test_a_repair_replaces_the_broken_machine_and_ends_no_stop(lasting):
     assert site.removed == ["w-1", "w-2"]
 
 
-def test_a_retry_takes_its_successor_and_ends_no_stop(lasting):
-    site = lasting("all")
+def test_a_retry_takes_its_successor_and_ends_no_stop(install):
+    site = install("all")
     site.check()
     site.settings["checks"] = encode_checks([*site.checks])
     site.push("cp")
@@ -175,8 +167,8 @@ def test_a_retry_takes_its_successor_and_ends_no_stop(lasting):
 
 
 @pytest.mark.parametrize("was_stopped", [False, True])
-def test_a_revert_after_a_failure_goes_on_by_itself(lasting, was_stopped):
-    site = lasting(None, provider="kubeadm")
+def test_a_revert_after_a_failure_goes_on_by_itself(install, was_stopped):
+    site = install(None, provider="kubeadm")
     if was_stopped:
         site.stop()
         site.live(5)
@@ -190,8 +182,8 @@ def test_a_revert_after_a_failure_goes_on_by_itself(lasting, was_stopped):
     assert site.removed == ["cp-1", "cp-4"]
 
 
-def test_a_stop_after_a_failure_holds_the_revert(lasting):
-    site = lasting(None, provider="kubeadm")
+def test_a_stop_after_a_failure_holds_the_revert(install):
+    site = install(None, provider="kubeadm")
     site.push("cp", boots=False)
     settle(site)
     site.stop()
@@ -202,8 +194,8 @@ def test_a_stop_after_a_failure_holds_the_revert(lasting):
     assert_submit_finishes(site)
 
 
-def test_the_backstop_continues_the_run_that_has_ended_a_stop(lasting):
-    site = stopped_workers(lasting, "continue", workers={"w": 3})
+def test_the_backstop_continues_the_run_that_has_ended_a_stop(install):
+    site = stopped_workers(install, "continue", workers={"w": 3})
     site.submit()
     site.until_removed().lose_pod()
     site.live(4 * PASS)
@@ -211,8 +203,8 @@ def test_the_backstop_continues_the_run_that_has_ended_a_stop(lasting):
 
 
 @pytest.mark.parametrize("how", ["stop", "terminate"])
-def test_the_run_that_has_ended_a_stop_can_be_stopped_again(lasting, how):
-    site = stopped_workers(lasting, None, workers={"w": 3})
+def test_the_run_that_has_ended_a_stop_can_be_stopped_again(install, how):
+    site = stopped_workers(install, None, workers={"w": 3})
     site.submit()
     getattr(site.until_removed(), how)()
     site.live(PASS)
@@ -221,8 +213,8 @@ def test_the_run_that_has_ended_a_stop_can_be_stopped_again(lasting, how):
     assert site.removed == ["w-1", "w-2"]
 
 
-def test_a_workflow_from_before_the_stop_does_not_end_it_although_it_has_nothing_to_do(lasting):
-    site = lasting(None)
+def test_a_workflow_from_before_the_stop_does_not_end_it_although_it_has_nothing_to_do(install):
+    site = install(None)
     start_own_workflow(site)
     site.stop()
     site.live(5)
@@ -231,24 +223,3 @@ def test_a_workflow_from_before_the_stop_does_not_end_it_although_it_has_nothing
     site.push("cp")
     settle(site)
     assert not site.removed
-
-
-def test_the_run_completes_the_stop_of_a_cli_that_does_not_know_the_key(lasting):
-    site = lasting(None)
-    site.push("cp")
-    site.until_removed()
-    site.settings["stopUntilSubmit"] = "false"
-    site.stop()
-    site.settings["stopUntilSubmit"] = "true"
-    site.live(PASS)
-    site.push("cp")
-    assert "[stopped]" in settle(site).sentence
-    assert site.removed == ["cp-1"]
-
-
-def test_a_stop_from_before_the_key_still_ends_with_a_revert(install):
-    site, old_config, _ = stopped_control_plane(install)
-    site.settings["stopUntilSubmit"] = "true"
-    site.push_config("cp", old_config)
-    assert settle(site).exit == 0
-    assert site.converged

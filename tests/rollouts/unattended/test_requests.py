@@ -63,13 +63,11 @@ def test_a_late_event_does_not_undo_the_stop_of_a_persons_run(install, starts):
     assert site.removed == ["cp-1"]
 
 
-@pytest.mark.parametrize("how", ["commit", "lost-event", "submit", "tcpGeneration", "resubmit", "workflow"])
-def test_a_new_request_ends_a_stop(install, how):
-    site = install("lost-events" if how == "lost-event" else None)
+@pytest.mark.parametrize("how", ["submit", "tcpGeneration", "resubmit", "workflow"])
+def test_a_persons_request_ends_a_stop(install, how):
+    site = install(None)
     run = stopped(site)
     {
-        "commit": lambda: site.push("cp", "w"),
-        "lost-event": lambda: site.push("cp", "w", is_lost=True),
         "submit": site.submit,
         "tcpGeneration": lambda: site.submit(tcpGeneration=run.parameters.tcp_generation),
         "resubmit": lambda: site.resubmit(run),

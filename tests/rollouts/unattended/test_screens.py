@@ -60,7 +60,7 @@ class WithSidero(WithAPhone, Homelab):
 
 
 def stopped_between_machines(install):
-    site = install(kind=WithAPhone, stopUntilSubmit="true")
+    site = install(kind=WithAPhone)
     site.push("cp")
     site.until_removed()
     site.stop("--after-machine")
@@ -69,13 +69,13 @@ def stopped_between_machines(install):
 
 
 def stopped_before_a_commit(install):
-    site = install(kind=WithAPhone, stopUntilSubmit="true")
+    site = install(kind=WithAPhone)
     site.stop()
     return site
 
 
 def stopped_midway(install):
-    site = install(kind=WithADaemonSet, stopUntilSubmit="true")
+    site = install(kind=WithADaemonSet)
     site.crashing = {"cp-4"}
     site.push("cp")
     site.until_removed()

@@ -6,9 +6,10 @@ import pytest
 
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
-from tests.rollouts.unattended.recipes import KEY, cli, follow, remedies, remedy_with, settle, type_in
+from tests.rollouts.unattended.recipes import cli, follow, remedies, remedy_with, settle, type_in
 from tests.rollouts.unattended.test_phone import WithAPhone
 from tests.rollouts.unattended.test_stop_recipes import failing_on_the_first_successor
+from tests.rollouts.unattended.test_stopped_pools import release_control_plane
 from tests.rollouts.unattended.test_visible_stops import stopped
 from tests.support.rollouts.lab import APPROVAL, HOUR
 
@@ -16,7 +17,7 @@ pytestmark = pytest.mark.thorough
 
 
 def test_page_for_a_machine_that_no_run_repairs_keeps_the_stop(install):
-    site = stopped(install, **KEY)
+    site = stopped(install)
     told = len(site.messages)
     faults.not_ready(site, "cp-2")
     site.live(HOUR)
@@ -27,7 +28,7 @@ def test_page_for_a_machine_that_no_run_repairs_keeps_the_stop(install):
 
 
 def test_plan_and_explain_put_a_broken_machine_before_the_rollout(install):
-    site = stopped(install, **KEY)
+    site = stopped(install)
     faults.not_ready(site, "w-2")
     site.live(HOUR)
     shown = cli(site, "plan")
@@ -37,14 +38,14 @@ def test_plan_and_explain_put_a_broken_machine_before_the_rollout(install):
 
 
 def test_plan_says_that_the_run_for_another_pool_ends_the_stop(install):
-    site = stopped(install, has_trigger=False)
+    site = release_control_plane(stopped(install, has_trigger=False))
     site.push("cp")
     site.live(PASS)
     assert "That run ends the stop, and rolls out MachineDeployment w" in cli(site, "plan")
 
 
 def test_repair_announces_only_itself(install):
-    site = stopped(install, kind=WithAPhone, **KEY)
+    site = stopped(install, kind=WithAPhone)
     faults.not_ready(site, "w-2")
     site.live(HOUR)
     site.phone.clear()
@@ -59,7 +60,7 @@ def test_repair_announces_only_itself(install):
 
 @pytest.mark.parametrize("fix", ["correction", "revert"])
 def test_retry_announces_only_itself(install, fix):
-    site = failing_on_the_first_successor(install, kind=WithAPhone, **KEY)
+    site = failing_on_the_first_successor(install, kind=WithAPhone)
     site.stop()
     site.live(120)
     site.push("cp") if fix == "correction" else site.push_revert("cp")
@@ -78,15 +79,14 @@ def test_retry_announces_only_itself(install, fix):
         assert (settle(site).exit, site.converged) == (0, True)
 
 
-@pytest.mark.parametrize(("key", "outcome"), [(KEY, "but the stop is recorded"), ({}, "has recorded no stop")])
-def test_stop_without_a_run_ends_with_whether_it_is_recorded(install, key, outcome):
-    last_line = install(**key).stop().splitlines()[-1]
+def test_stop_without_a_run_ends_with_the_recorded_stop(install):
+    last_line = install().stop().splitlines()[-1]
     assert "has no active run to end" in last_line
-    assert outcome in last_line
+    assert "but the stop is recorded" in last_line
 
 
 def test_submit_promises_no_workers_while_the_control_plane_must_go_first(install):
-    site = install(**KEY)
+    site = install()
     site.stop()
     site.push("cp", "w")
     site.live(PASS)
@@ -99,7 +99,7 @@ def test_submit_promises_no_workers_while_the_control_plane_must_go_first(instal
 
 
 def test_no_approval_is_awaited_after_a_stop(install):
-    site = install(**KEY, **APPROVAL)
+    site = install(**APPROVAL)
     site.push("cp", "w")
     site.live(until=lambda: site.active and site.active.suspension)
     site.live(120)

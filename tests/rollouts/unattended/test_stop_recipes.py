@@ -6,7 +6,6 @@ from guards.exits import Exit
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.recipes import (
-    KEY,
     WithDaemonSet,
     add_check,
     cli,
@@ -17,7 +16,6 @@ from tests.rollouts.unattended.recipes import (
     settle,
     start,
     type_in,
-    with_and_without_key,
 )
 from tests.support.rollouts.harness import CP
 from tests.support.rollouts.lab import APPROVAL, HOUR
@@ -35,10 +33,9 @@ def failing_on_the_first_successor(install, **options):
     return site
 
 
-@with_and_without_key
 @pytest.mark.parametrize("fix", ["correction", "revert"])
-def test_retry_of_a_control_plane_machine_finishes_the_rollout(install, key, fix):
-    site = failing_on_the_first_successor(install, **key)
+def test_retry_of_a_control_plane_machine_finishes_the_rollout(install, fix):
+    site = failing_on_the_first_successor(install)
     site.push("cp") if fix == "correction" else site.push_revert("cp")
     site.live(120)
     since = site.seconds
@@ -64,9 +61,8 @@ def test_a_run_makes_way_only_for_a_persons_retry_of_its_outdated_successor(inst
     assert (site.active, site.removed) == (run, ["cp-1"])
 
 
-@with_and_without_key
-def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(install, key):
-    site = failing_on_the_first_successor(install, **key)
+def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(install):
+    site = failing_on_the_first_successor(install)
     site.push("cp")
     site.live(120)
     since = site.seconds
@@ -82,9 +78,8 @@ def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(instal
     assert (settle(site).exit, site.converged, pages(site, since)) == (0, True, [])
 
 
-@with_and_without_key
-def test_rejected_approval_and_a_revert(install, key):
-    site = install(**key, **APPROVAL)
+def test_rejected_approval_and_a_revert(install):
+    site = install(**APPROVAL)
     site.push("cp", "w")
     site.live(until=lambda: site.active and site.active.suspension)
     site.live(120)
@@ -98,10 +93,9 @@ def test_rejected_approval_and_a_revert(install, key):
     assert "stopped" not in cli(site, "status")
 
 
-@with_and_without_key
 @pytest.mark.parametrize("has_run", [True, False])
-def test_maintenance_of_a_day(install, key, has_run):
-    site = install(workers={"w": 3}, **key)
+def test_maintenance_of_a_day(install, has_run):
+    site = install(workers={"w": 3})
     start(site, "w") if has_run else site.push("w")
     type_in(site, f"{MARK}=true --overwrite")
     site.stop("--after-machine")
@@ -115,15 +109,14 @@ def test_maintenance_of_a_day(install, key, has_run):
     assert (settle(site).exit, site.converged, pages(site)) == (0, True, [])
 
 
-@with_and_without_key
-def test_waiver_of_a_workload(install, key):
-    site = install(kind=WithDaemonSet, **key)
+def test_waiver_of_a_workload(install):
+    site = install(kind=WithDaemonSet)
     site.crashing |= {"w-3", "w-4"}
     start(site, "w")
     site.live(HOUR)
     since = site.seconds
     (waiver,) = (each for each in remedies(site) if any("waive" in step["text"] for step in each["first"]))
-    assert ("unless the control plane changes" in waiver["text"]) == (not key)
+    assert "unless the control plane changes" not in waiver["text"]
     site.settings["waive"] = "workload/shop/driver"
     follow(site, waiver)
     assert settle(site).exit == 0
@@ -131,9 +124,8 @@ def test_waiver_of_a_workload(install, key):
     assert (site.converged, pages(site, since)) == (True, [])
 
 
-@with_and_without_key
-def test_repair_beside_an_active_run(install, key):
-    site = install(workers={"w": 3}, **key, **APPROVAL)
+def test_repair_beside_an_active_run(install):
+    site = install(workers={"w": 3}, **APPROVAL)
     site.push("cp", "w")
     site.live(until=lambda: site.active and site.active.suspension)
     site.live(120)
@@ -149,7 +141,7 @@ def test_repair_beside_an_active_run(install, key):
 
 
 def test_a_stop_in_the_middle_of_a_machine_pages(install):
-    site = install(**KEY)
+    site = install()
     start(site, "cp")
     site.stop()
     settle(site)
@@ -157,7 +149,7 @@ def test_a_stop_in_the_middle_of_a_machine_pages(install):
 
 
 def test_a_machine_that_is_down_at_a_quiet_stop_pages_at_the_next_pass(install):
-    site = install(**KEY, **APPROVAL)
+    site = install(**APPROVAL)
     site.push("cp", "w")
     site.live(until=lambda: site.active and site.active.suspension)
     site.live(120)
@@ -170,7 +162,7 @@ def test_a_machine_that_is_down_at_a_quiet_stop_pages_at_the_next_pass(install):
 
 
 def test_a_stop_pages_for_a_machine_that_is_down_if_the_backstop_has_no_work_to_announce(install):
-    site = install(**KEY)
+    site = install()
     site.push_replicas("w", 3)
     site.live(until=lambda: len(site.machines()) == 6 and site.converged)
     run = site.submit()
@@ -185,7 +177,7 @@ def test_a_stop_pages_for_a_machine_that_is_down_if_the_backstop_has_no_work_to_
 
 @pytest.mark.parametrize(("automatic_runs", "count"), [("trigger", 1), ("continue", 0)])
 def test_a_stop_itself_pages_for_a_machine_that_is_down_if_no_backstop_will(install, automatic_runs, count):
-    site = install(**KEY, **APPROVAL, automaticRuns=automatic_runs)
+    site = install(**APPROVAL, automaticRuns=automatic_runs)
     site.push("cp", "w")
     site.live(until=lambda: site.active and site.active.suspension)
     site.live(120)

@@ -2,17 +2,14 @@
 
 import pytest
 
-from guards.kube.errors import Forbidden
-from tests.rollouts.unattended.installation import PASS, Installation
+from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.recipes import (
-    KEY,
     WithDaemonSet,
     add_check,
     cli,
     pages,
     settle,
     start,
-    with_and_without_key,
 )
 from tests.support.rollouts.lab import HOUR, canary
 
@@ -29,10 +26,9 @@ def waiting_for_a_daemon_set(install, pool="cp", **options):
     return site, run
 
 
-@with_and_without_key
 @pytest.mark.parametrize("pool", ["cp", "w"])
-def test_revert_and_submit_replace_the_broken_successor(install, key, pool):
-    site, _ = waiting_for_a_daemon_set(install, pool, **key)
+def test_revert_and_submit_replace_the_broken_successor(install, pool):
+    site, _ = waiting_for_a_daemon_set(install, pool)
     assert any("driver" in text for text in pages(site))
     since = site.seconds
     site.push_revert(pool)
@@ -40,18 +36,17 @@ def test_revert_and_submit_replace_the_broken_successor(install, key, pool):
     assert (settle(site).exit, site.removed, pages(site, since)) == (0, [f"{pool}-1", *site.crashing], [])
 
 
-@with_and_without_key
-def test_revert_alone_ends_the_run_which_names_the_workload(install, key):
-    site, run = waiting_for_a_daemon_set(install, **key)
+def test_revert_alone_ends_the_run_which_names_the_workload(install):
+    site, run = waiting_for_a_daemon_set(install)
     site.push_revert("cp")
     site.live(HOUR)
     assert (run.exit, "driver" in run.sentence, "[stopped]" in run.sentence) == (3, True, True)
-    assert site.removed == (["cp-1"] if key else ["cp-1", "cp-4"])
+    assert site.removed == ["cp-1"]
     assert "--after-machine" not in cli(site, "explain")
 
 
 def test_queued_run_takes_over_the_wait_and_is_held_by_it(install):
-    site, run = waiting_for_a_daemon_set(install, **KEY)
+    site, run = waiting_for_a_daemon_set(install)
     queued = site.submit()
     site.live(HOUR)
     assert (run.exit, site.active, site.removed) == (3, queued, ["cp-1"])
@@ -61,7 +56,7 @@ def test_queued_run_takes_over_the_wait_and_is_held_by_it(install):
 
 @pytest.mark.parametrize("wait", ["check", "soak"])
 def test_last_machine_makes_way_too(install, wait):
-    site = install(workers={"w": 1}, **KEY, **(canary(soak="5h") if wait == "soak" else {}))
+    site = install(workers={"w": 1}, **(canary(soak="5h") if wait == "soak" else {}))
     if wait == "check":
         add_check(site, lambda: not site.removed)
     run = start(site, "w")
@@ -73,14 +68,14 @@ def test_last_machine_makes_way_too(install, wait):
 
 
 def test_automatic_run_in_the_queue_ends_no_wait(install):
-    site, run = waiting_for_a_daemon_set(install, "w", **KEY)
+    site, run = waiting_for_a_daemon_set(install, "w")
     site.push("cp")
     site.live(PASS)
     assert (site.active, len(site.unfinished)) == (run, 2)
 
 
 def test_successor_that_never_boots_blocks_no_revert(install):
-    site = install(**KEY)
+    site = install()
     site.push("w", boots=False)
     site.submit()
     site.until_removed()
@@ -91,27 +86,10 @@ def test_successor_that_never_boots_blocks_no_revert(install):
     assert (settle(site).exit, site.removed) == (0, ["w-1", "w-3"])
 
 
-def test_run_that_may_not_list_the_queue_keeps_waiting(install):
-    class WithEarlierRole(Installation):
-        def list(self, kind, *arguments, **options):
-            if kind.name == "Workflow" and self.client == "step":
-                raise Forbidden("cannot list workflows")
-            return super().list(kind, *arguments, **options)
-
-    site = install(kind=WithEarlierRole, **canary(soak="30m"))
-    run = start(site, "w")
-    site.stop("--after-machine")
-    site.submit()
-    site.live(2 * PASS)
-    assert site.active is run
-    assert settle(site, hours=3).exit == 0
-
-
-@with_and_without_key
 @pytest.mark.parametrize("how", ["command", "terminate", "revert"])
 @pytest.mark.parametrize("state", ["crashes", "works", "unreadable"])
-def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, key, how, state):
-    site = install(kind=WithDaemonSet, **key)
+def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, how, state):
+    site = install(kind=WithDaemonSet)
     site.crashing |= {"w-3"} if state == "crashes" else set()
     run = start(site, "w")
     if how == "revert":
@@ -128,7 +106,7 @@ def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, k
 
 
 def test_queued_run_that_is_being_stopped_ends_no_wait(install):
-    site, run = waiting_for_a_daemon_set(install, **KEY)
+    site, run = waiting_for_a_daemon_set(install)
     site.submit().record.body["spec"]["shutdown"] = "Stop"  # Argo stops it only once it has the mutex
     site.live(2 * PASS)
     assert site.active is run

@@ -5,7 +5,7 @@ import pytest
 from guards.kube.access import WORKFLOW
 from guards.simulator import stored
 from tests.rollouts.unattended.installation import PASS
-from tests.rollouts.unattended.test_stopped_pools import settle, stopped_workers
+from tests.rollouts.unattended.test_stopped_pools import release_control_plane, settle, stopped_workers
 from tests.support.rollouts.harness import CP
 
 pytestmark = pytest.mark.thorough
@@ -21,7 +21,7 @@ def stopped_control_plane(install, starts="continue", **options):
 
 
 def test_workers_that_are_scaled_down_and_up_stay_stopped(install):
-    site = stopped_workers(install, "all", workers={"w": 3})
+    site = release_control_plane(stopped_workers(install, "all", workers={"w": 3}))
     site.push_replicas("w", 2)
     site.live(2 * PASS)
     removed = site.removed
@@ -41,16 +41,6 @@ def test_a_refused_run_of_the_workers_leaves_them_stopped(install):
 
 
 @pytest.mark.parametrize("starts", ["continue", "all"])
-def test_a_lost_event_after_a_stop_between_runs_rolls_only_the_control_plane(install, starts):
-    site = install(starts)
-    site.push("w")
-    site.stop()
-    site.push("cp", is_lost=True)
-    site.live(5 * PASS)
-    assert site.removed == CP
-
-
-@pytest.mark.parametrize("starts", ["continue", "all"])
 def test_a_stop_between_runs_holds_the_commit_of_a_lost_event(install, starts):
     site = install(starts)
     site.push("cp", "w", is_lost=True)
@@ -62,8 +52,8 @@ def test_a_stop_between_runs_holds_the_commit_of_a_lost_event(install, starts):
 
 
 @pytest.mark.parametrize("how", ["terminate", "command"])
-def test_a_second_stop_keeps_the_first(install, how):
-    site = stopped_workers(install, "all")
+def test_a_second_stop_holds_the_scope_that_a_person_had_released(install, how):
+    site = release_control_plane(stopped_workers(install, "all"))
     site.push("cp")
     run = site.until_removed()
     if how == "command":
@@ -73,8 +63,7 @@ def test_a_second_stop_keeps_the_first(install, how):
     site.live(PASS)
     site.push("cp")
     site.live(4 * PASS)
-    assert set(CP) <= set(site.removed)
-    assert "w-2" not in site.removed
+    assert site.removed == ["w-1", "cp-1"]
 
 
 def start_own_workflow(site):
@@ -113,7 +102,7 @@ def test_a_retry_strategy_of_a_users_own_workflow_does_not_undo_a_stop(install):
 
 
 def test_a_failure_of_the_control_plane_and_its_revert_end_no_stop_of_the_workers(install):
-    site = stopped_workers(install, "all")
+    site = release_control_plane(stopped_workers(install, "all"))
     site.push("cp", boots=False)
     site.live(3 * PASS)
     site.push_revert("cp")
@@ -121,17 +110,7 @@ def test_a_failure_of_the_control_plane_and_its_revert_end_no_stop_of_the_worker
     assert "w-2" not in site.removed
 
 
-def test_the_bad_commit_again_before_any_pass_is_still_stopped(install):
-    site = stopped_workers(install, "all")
-    bad = site.pool("w").template.config
-    site.push_revert("w")
-    site.change_pool_spec("w", config=bad)
-    site.push("cp")
-    site.live(4 * PASS)
-    assert site.removed == ["w-1", *CP]
-
-
-def test_a_pool_that_was_up_to_date_at_the_stop_rolls_its_new_spec_alone(install):
+def test_a_pool_that_was_up_to_date_at_the_stop_is_held_too(install):
     site = install("all", workers={"w": 2, "x": 1})
     site.push("w")
     site.submit()
@@ -140,4 +119,4 @@ def test_a_pool_that_was_up_to_date_at_the_stop_rolls_its_new_spec_alone(install
     site.live(PASS)
     site.push("x")
     site.live(4 * PASS)
-    assert site.removed == ["w-1", "x-1"]
+    assert site.removed == ["w-1"]

@@ -5,7 +5,6 @@ import pytest
 from guards.kube.lease.requests import read_request_record
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS, Installation
-from tests.rollouts.unattended.recipes import with_and_without_key
 from tests.support.simulator.extra_faults import recover
 
 pytestmark = pytest.mark.thorough
@@ -83,9 +82,8 @@ def test_the_event_in_the_middle_of_a_restore_lifts_no_stop(install):
     assert not site.automatic_runs
 
 
-@with_and_without_key
-def test_an_event_whose_preflight_outwaits_a_restore_lifts_no_stop(install, key):
-    site = install("all", kind=Restorable, **key)
+def test_an_event_whose_preflight_outwaits_a_restore_lifts_no_stop(install):
+    site = install("all", kind=Restorable)
     site.push("cp")
     site.until_removed().stop()
     site.live(PASS)

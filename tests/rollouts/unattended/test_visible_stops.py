@@ -5,7 +5,6 @@ import pytest
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.recipes import (
-    KEY,
     cli,
     follow,
     pages,
@@ -14,7 +13,6 @@ from tests.rollouts.unattended.recipes import (
     settle,
     start,
     type_in,
-    with_and_without_key,
 )
 from tests.support.rollouts.lab import HOUR
 
@@ -31,7 +29,7 @@ def stopped(install, pool="w", **options):
 
 @pytest.mark.parametrize("verb", ["status", "explain", "plan"])
 def test_stop_is_shown_while_nothing_is_outdated(install, verb):
-    site = install(**KEY)
+    site = install()
     assert "stopped" not in cli(site, verb)
     site.stop()
     site.live(3 * PASS)
@@ -42,28 +40,15 @@ def test_stop_is_shown_while_nothing_is_outdated(install, verb):
     assert "stopped" not in cli(site, verb)
 
 
-@pytest.mark.parametrize("verb", ["status", "explain", "plan"])
-def test_without_the_key_a_stop_is_shown_until_a_commit_ends_it(install, verb):
-    site = install(workers={"w": 1})
-    start(site, "w")
-    site.stop()
-    site.live(3 * PASS)
-    assert "rollout was stopped at" in cli(site, verb)
-    site.push("cp")
-    settle(site)
-    assert "stopped" not in cli(site, verb)
-
-
-@with_and_without_key
-def test_plan_shows_the_stop_that_holds_it(install, key):
-    shown = cli(stopped(install, **key), "plan")
+def test_plan_shows_the_stop_that_holds_it(install):
+    shown = cli(stopped(install), "plan")
     assert ("rollout of MachineDeployment w was stopped" in shown, shown.count("capi-rollout submit")) == (True, 1)
 
 
 @pytest.mark.parametrize("has_trigger", [True, False])
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_trigger):
-    site = install(has_trigger=has_trigger, **KEY)
+    site = install(has_trigger=has_trigger)
     site.stop()
     for _ in range(2):
         site.live(PASS + 200)
@@ -84,16 +69,15 @@ def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_
 
 
 def test_scaling_is_no_held_commit(install):
-    site = stopped(install, **KEY)
+    site = stopped(install)
     told = len(site.messages)
     site.push_replicas("w", 4)
     site.live(3 * PASS)
     assert site.messages[told:] == []
 
 
-@with_and_without_key
-def test_submit_says_which_stop_it_ends_and_which_machines_that_releases(install, key):
-    site = stopped(install, **key)
+def test_submit_says_which_stop_it_ends_and_which_machines_that_releases(install):
+    site = stopped(install)
     assert "keeps the stop of 2026" in cli(site, "submit --repair")
     settle(site)
     said = cli(site, "submit --scope control-plane")
@@ -110,15 +94,14 @@ def test_submit_says_which_stop_it_ends_and_which_machines_that_releases(install
 
 
 def test_submit_of_one_scope_says_that_it_ends_the_whole_stop(install):
-    site = stopped(install, **KEY)
+    site = stopped(install)
     assert "keeps" not in cli(site, "submit --scope workers")
 
 
-@with_and_without_key
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("source", ["notification", "explain"])
-def test_advice_for_a_broken_host_is_the_repair(install, key, pool, source):
-    site = stopped(install, pool, **key)
+def test_advice_for_a_broken_host_is_the_repair(install, pool, source):
+    site = stopped(install, pool)
     told = len(site.messages)
     faults.not_ready(site, f"{pool}-2")
     site.live(HOUR)
@@ -134,9 +117,8 @@ def test_advice_for_a_broken_host_is_the_repair(install, key, pool, source):
     assert "was stopped" in cli(site, "status")
 
 
-@with_and_without_key
-def test_advice_that_ends_the_stop_says_what_it_rolls_out(install, key):
-    site = stopped(install, **key)
+def test_advice_that_ends_the_stop_says_what_it_rolls_out(install):
+    site = stopped(install)
     faults.not_ready(site, "w-4")  # it is up to date, so no repair run replaces it
     site.live(HOUR)
     runs = [each for each in remedies(site) if " submit " in each["command"] and "--repair" not in each["command"]]
@@ -145,7 +127,7 @@ def test_advice_that_ends_the_stop_says_what_it_rolls_out(install, key):
 
 
 def test_no_run_is_promised_for_a_revert_that_the_stop_holds(install):
-    site = install(**KEY)
+    site = install()
     site.push("cp", boots=False)
     site.until_removed()
     site.stop()

@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from guards.core.lease_state import LastRun
-from guards.core.observations import machine_spec
+from guards.core.observations import Stop
 from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, fingerprint_specs
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
-from guards.parameters import Scope
+from guards.parameters import SCOPES, Scope
 from tests.support.core.builders import (
     CLUSTER,
     CP,
@@ -52,11 +52,12 @@ def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **change
         requested_scope=scope,
         spec_fingerprints=fingerprint_specs(seen()),
         outdated_count=2 if scope is Scope.ALL else 1,
-        pools={each.reference: (each.generation, machine_spec(seen(), each)) for each in seen().pools},
-        outdated_pools=tuple(each.reference for each in seen().pools if scope in (Scope.ALL, each.scope)),
     )
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
-    return RequestRecord(**uids, handled_generation=2, request=replace(request, **changes), run_ending=ending)
+    stop = Stop(SCOPES if ending is Ending.STOPPED else ())
+    return RequestRecord(
+        **uids, handled_generation=2, request=replace(request, **changes), run_ending=ending, stop=stop
+    )
 
 
 def last_run(exit=None, *, run="earlier", workflow="earlier", age=60, generation=2, **changes):

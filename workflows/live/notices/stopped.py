@@ -5,8 +5,7 @@ finish only that machine with `stop --after-machine`, or continue the whole roll
 
 The stopped run's Workflow may be gone, so most facts come from the Lease. `request_record` describes the latest rollout
 that was requested, and whether a person stopped it. `lease_state.last_run` is how the last run ended, and
-`lease_state.run_state` is what it saved. An "earlier release" is a version of capi-rollout whose runs write an
-outcome but no request record, so the two can be about different runs.
+`lease_state.run_state` is what it saved.
 """
 
 from collections.abc import Iterator
@@ -16,7 +15,7 @@ from guards.core.gate.commands import explain_remedy
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
-from guards.core.request_record import Ending, stop_of
+from guards.core.request_record import Ending
 from guards.core.requests.stops import describe_stop, has_lasting_effect
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.stopping import is_left_to_next_run
@@ -28,7 +27,6 @@ from guards.core.undone import (
     describe_unused_preparations,
 )
 from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
-from guards.shared.naming import run_name_prefix
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
@@ -61,13 +59,11 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
     if not has_lasting_effect(poll, record) or not are_all_pools_gated(poll.snapshot):
         return
     stop_text = describe_stop(poll, record)
-    holds_commits = bool(stop_of(record).scopes)
     if stop_text:
         message, text = f"{stop_text[0].upper()}{stop_text[1:]}", CONTINUE_ROLLOUT_TEXT
     else:
         when = f" at {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else ""
-        message, text = f"The rollout was stopped{when}", "end the stop"
-        message += ", so the next commit will be held" if holds_commits else ", and holds no machine"
+        message, text = f"The rollout was stopped{when}, so the next commit will be held", "end the stop"
 
     remedies: tuple[Remedy, ...] = ()
     # While there is another problem, ending the stop must not pass for its remedy.
@@ -77,7 +73,7 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
     elif not situation.active_run and stop_text:
         remedies = (*_repair_runs(situation), explain_remedy(poll))
     yield Insight(
-        level=Level.WARNING if remedies and (stop_text or holds_commits) else Level.INFO,
+        level=Level.WARNING if remedies else Level.INFO,
         rule="stopped",
         what=message,
         impact=_introduce(remedies),
@@ -87,25 +83,14 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
-    """Say what was stopped and when, or return "" if the work that is left comes from a later commit."""
+    """Say what was stopped and when, or return "" if no stop concerns the work that is left."""
     record = situation.request_record
-    run = situation.run
-    snapshot = situation.poll.snapshot
-    if record.stopped_at:
-        stopped_at = record.stopped_at
-        stop_text = describe_stop(situation.poll, record)
-        if not stop_text and not (has_unfinished_steps and record.run_ending is Ending.STOPPED):
-            return ""
-        if stop_text and are_all_pools_gated(snapshot):  # without the gate, the rollout goes on
-            return f"{stop_text[0].upper()}{stop_text[1:]}"
-    elif run and run.result and run.result.is_stop:  # an earlier release has recorded no stop in the Lease
-        stopped_at = run.ended_at or run.created_at
-        has_newer_spec = any(pool.spec_changed_at and pool.spec_changed_at > stopped_at for pool in snapshot.pools)
-        if has_newer_spec and not has_unfinished_steps:
-            return ""
-    else:
-        return ""
-    return f"The last run was stopped at {stopped_at:%Y-%m-%d %H:%M} UTC"
+    stop_text = describe_stop(situation.poll, record)
+    if stop_text and are_all_pools_gated(situation.poll.snapshot):  # without the gate, the rollout goes on
+        return f"{stop_text[0].upper()}{stop_text[1:]}"
+    if record.stopped_at and record.run_ending is Ending.STOPPED and (stop_text or has_unfinished_steps):
+        return f"The last run was stopped at {record.stopped_at:%Y-%m-%d %H:%M} UTC"
+    return ""
 
 
 def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
@@ -191,29 +176,5 @@ def can_finish_machine(situation: Situation) -> bool:
         are_all_pools_gated(situation.poll.snapshot)
         and bool(finishable_replacements(situation))
         and not is_left_to_next_run(situation.poll)
-        and supports_stop_after_machine(situation)
         and not unacknowledged_failures(situation)
     )
-
-
-def finishing_run_prefix(situation: Situation) -> str:
-    """Return the name prefix of the runs that `stop --after-machine` starts."""
-    return f"{run_name_prefix(situation.poll.snapshot.cluster.name)}stop-"
-
-
-def supports_stop_after_machine(situation: Situation) -> bool:
-    """Return whether the last run's release supports `stop --after-machine`.
-
-    An earlier release would ignore the request and replace every machine. Its runs can be recognized because they
-    record no request in the Lease.
-    """
-    request = situation.request_record.request
-    last_run = situation.lease_state.last_run
-    if request is None:
-        return False
-    if last_run is None or last_run.run_uid == request.submission.uid:
-        return True  # the last run has recorded the request itself
-    if last_run.recorded_at <= request.started_at:
-        return True  # no run has ended since the request
-    # A run that only finishes a machine records no request. Any other run without one means a downgrade.
-    return last_run.workflow_name.startswith(finishing_run_prefix(situation))

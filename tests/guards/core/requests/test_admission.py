@@ -13,7 +13,7 @@ from guards.core.requests.admission import (
 )
 from guards.core.requests.continuation import next_run_name
 from guards.parameters import Scope
-from tests.support.core.builders import CP, WORKERS, after, parameters
+from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.core.requests import last_run, polled, recorded, seen, submission
 
 EVENT = submission(Origin.TRIGGER, "event")
@@ -89,7 +89,7 @@ def test_a_commit_in_its_scope_overtakes_only_the_backstops_run(scope, changed, 
 def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
     poll = polled(tcpGeneration="2")
     assert record_declined_run(poll, OLDER, EVENT) == recorded(Ending.FAILED)
-    assert record_declined_run(poll, replace(OLDER, run_ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
+    assert record_declined_run(poll, with_stop(OLDER, NOON), EVENT) == with_stop(recorded(), NOON)
     assert record_declined_run(poll, recorded(), EVENT) == recorded()
     assert record_declined_run(polled(seen(""), tcpGeneration="2"), OLDER, EVENT) == recorded()
     assert record_declined_run(poll, OLDER, submission(Origin.BACKSTOP)) == OLDER
@@ -174,19 +174,17 @@ def test_stop_declines_only_a_run_that_was_created_before_it(created, is_decline
         (-60, -60, Scope.ALL, True),
         (-59, -30, Scope.ALL, False),
         (-90, -61, Scope.ALL, False),
-        (-90, -30, CP, False),
+        (-90, -30, CP, True),
     ],
 )
-def test_a_workflow_from_before_a_stop_starts_no_run_of_the_stopped_pool(
-    workflow_created, run_created, scope, is_refused
-):
+def test_a_workflow_from_before_a_stop_starts_no_run(workflow_created, run_created, scope, is_refused):
     state = seen("w-1")
-    stopped = with_stop(recorded(), after(-60), state)
+    stopped = with_stop(recorded(), after(-60))
     run = submission(Origin.OWN_WORKFLOW, "child", age=-run_created)
     result = refuse_run_of_older_workflow(polled(state, scope=scope), stopped, run, after(workflow_created))
     assert (result and result.findings[0].rule) == ("stopped" if is_refused else None)
 
 
 def test_a_declined_event_records_no_failure_while_a_stop_holds_all_work():
-    record = replace(with_stop(OLDER, after(-60), seen()), run_ending=Ending.SUCCEEDED)
+    record = replace(with_stop(OLDER, after(-60)), run_ending=Ending.SUCCEEDED)
     assert record_declined_run(polled(tcpGeneration="2"), record, EVENT).run_ending is Ending.SUCCEEDED

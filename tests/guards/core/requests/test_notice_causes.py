@@ -109,7 +109,7 @@ def test_without_a_trigger_only_a_new_change_waits_for_the_clusters_turn(state, 
 
 @pytest.mark.parametrize(("template", "is_news"), [("a", False), ("b", True)])
 def test_a_commit_after_a_stop_is_news(template, is_news):
-    record = with_stop(recorded(), NOON, seen())
+    record = with_stop(recorded(), NOON)
     record = with_delivery(record, waiting_work_notice(polled(seen()), record, LeaseState()), NOON)
     notice = waiting_work_notice(polled(seen(template=template)), record, LeaseState())
     assert is_notice_due(notice, record, NOON) is is_news

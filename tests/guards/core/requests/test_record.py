@@ -32,9 +32,7 @@ def test_generation_is_recorded_only_for_a_known_control_plane():
 
 
 def test_new_request_keeps_only_a_stop_and_unrelated_topics():
-    kept = RequestRecord(
-        stopped_at=NOON, stop=Stop({"MachineDeployment w": {"template": "a"}}), notified_at_by_topic={"expiry": NOON}
-    )
+    kept = RequestRecord(stopped_at=NOON, stop=Stop(SCOPES), notified_at_by_topic={"expiry": NOON})
     earlier = replace(kept, run_ending=Ending.STOPPED, pending_run_name="run", waiting_since=NOON)
     earlier = request_record.with_notification(earlier, ENDED_TOPIC, NOON)
     assert set(earlier.notified_at_by_topic) == {"expiry", ENDED_TOPIC}

@@ -104,7 +104,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     wanted = [{"name": name, "value": value} for name, value in (asked | own).items()]
     in_site_values = ("windows", "notify", "notifySecret", "enforce", "controlPlaneProvider", "workerOrder")
     in_site_values += ("exempt", "canary", "checks", "hooks", "preconditions", "waive", "deadline", "syncPeriod")
-    in_site_values += ("storage", "volumes", "allVolumes", "rebootFreed", "stopUntilSubmit", "automaticRuns")
+    in_site_values += ("storage", "volumes", "allVolumes", "rebootFreed", "automaticRuns")
     assert [*asked, *own, "nodeName"] == names(
         [{"name": knob.name} for knob in KNOBS if knob.name not in in_site_values]
     )

@@ -4,7 +4,7 @@ import pytest
 
 from guards.core.explain.gate_summary import report_gate_state
 from guards.core.gate.machines.attribution import find_unpermitted_removals
-from guards.core.observations import machine_spec
+from guards.core.requests.stop_notices import machine_spec
 from guards.core.rollout.decide import decide
 from guards.exits import Exit
 from guards.parameters import Scope
