@@ -142,9 +142,12 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
     """Yield the Roles of runs and drills in a namespace that holds Clusters."""
     provider_kinds = _provider_kinds(site, namespace)
     machine_resources = _machine_resources(site, namespace)
+    # Whatever the config file says about `remediate`, a submitted run can ask for deletes, if its provider allows them.
+    adapters = map(site.adapter_of, site.clusters_in(namespace))
+    can_remediate = any(adapter is None or adapter.remediable for adapter in adapters)
 
     for account in accounts:
-        is_remediator = account == REMEDIATOR_ACCOUNT
+        is_remediator = account == REMEDIATOR_ACCOUNT and can_remediate
         for name, clusters in _split_into_roles(account, site.clusters_in(namespace)):
             leases = _lease_names(clusters)
             leases += tuple(attention_lease_name(cluster.name) for cluster in clusters if site.enforces(cluster))

@@ -140,6 +140,24 @@ def test_only_remediator_service_account_may_delete_and_it_may_delete_only_machi
     assert deletes == {("capi-rollout-remediator", "machines")}
 
 
+@pytest.mark.parametrize(("enabled", "namespaces"), [(True, {"talos"}), (False, set())])
+def test_machines_may_be_deleted_only_where_a_run_can_be_asked_to(enabled: bool, namespaces: set[str]) -> None:
+    infrastructure = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+    clusters = [
+        {"name": name, "namespace": name, "controlPlaneProvider": name, "infrastructure": infrastructure}
+        for name in ("talos", "kubeadm")
+    ]
+    site = Site.model_validate(
+        {
+            "image": {"name": "registry.test/guards", "tag": "1"},
+            "remediation": {"enabled": enabled},
+            "clusters": clusters,
+        }
+    )
+    deleting = [role for role in list_bound_roles(site) if any("delete" in rule.verbs for rule in role.rules)]
+    assert {role.namespace for role in deleting} == namespaces
+
+
 @pytest.mark.parametrize(("enforce", "drill"), [(True, {"drill"}), (False, set())])
 def test_security_page_names_the_accounts_that_read_talos_configs_and_no_other_account_may(
     watch_site: Site, enforce: bool, drill: set[str]
