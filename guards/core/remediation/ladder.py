@@ -19,7 +19,7 @@ from guards.core.remediation.quorum import is_etcd_member
 from guards.core.verdict import Finding
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import inspection_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,14 +88,19 @@ def has_stayed_unreachable(machine: Machine, poll: Poll) -> bool:
 
 def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, reason: str) -> EscalationStep | Finding:
     """Return the delete of a machine that a reboot cannot help, or why it is not deleted."""
-    if poll.parameters.remediate is Remediate.REBOOT:
-        return _no_action_left(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
-
     # A machine that is not known to be up to date counts as outdated.
     outdated = [*machine.outdated_reasons, *_why_spec_is_unknown(machine, poll.snapshot)]
     if outdated and not _has_left_etcd(machine, poll.snapshot, answers):
         risk = "its replacement might be built from the old template again, so its controller must replace it"
         return _no_action_left(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
+
+    if poll.parameters.remediate is Remediate.REBOOT:
+        allow_deletion = Remedy(
+            f"to let runs delete a stuck machine such as {machine.name}, with the data on its disks, set "
+            "`parameters: {remediate: reboot-delete}`, export and sync"
+        )
+        why = f"{reason}, and remediate is reboot, so it is not deleted"
+        return _no_action_left(machine, poll, why, allow_deletion)
     return EscalationStep(Action.DELETE, reason)
 
 
@@ -118,10 +123,10 @@ def _has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) 
     return is_etcd_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
 
 
-def _no_action_left(machine: Machine, poll: Poll, why: str) -> Finding:
+def _no_action_left(machine: Machine, poll: Poll, why: str, *other_remedies: Remedy) -> Finding:
     """Return the finding that remediation has nothing more to try, so that an operator must check the machine."""
     check = inspection_remedy(f"check {machine.name}", commands.describe_machines(poll, machine))
-    return Finding("R-ladder", why, remedies=(check,))
+    return Finding("R-ladder", why, remedies=(check, *other_remedies))
 
 
 def is_unreachable(answer: TalosAnswer | FailedQuery | None) -> bool:

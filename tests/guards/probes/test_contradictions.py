@@ -111,8 +111,8 @@ def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, o
     ("state", "expected"),
     [
         ({}, []),
-        ({"max_remediations": 2}, ["remediation"]),
-        ({"max_remediations": 2, "cp": OLD}, ["remediation"]),
+        ({"max_remediations": 2, "remediate": "reboot-delete"}, ["remediation"]),
+        ({"max_remediations": 2, "remediate": "reboot-delete", "cp": OLD}, ["remediation"]),
         ({"max_remediations": 2, "remediate": "reboot"}, []),
         ({"health_checks": (MachineHealthCheck("all", None, ("w-1", "w-2")),)}, ["health-check/all"]),
         ({"health_checks": (MachineHealthCheck("stateless", None, ("w-1",)),)}, []),

@@ -15,7 +15,13 @@ from tests.support.rollouts.harness import CP, Cluster, Run, W
 pytestmark = pytest.mark.thorough
 
 COMMUNITY = "talos-community"
-REMEDIATING = {"enforce": "false", "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "10m"}
+REMEDIATING = {
+    "enforce": "false",
+    "maxRemediations": "2",
+    "stuckAfter": "2m",
+    "controlPlaneTimeout": "10m",
+    "remediate": "reboot-delete",
+}
 
 
 def community(*changed: str, **options: object) -> Cluster:

@@ -243,7 +243,7 @@ def test_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_af
 def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):
     cluster = Cluster("cp", "w", remediator=True, timings=METAL)
     hang_on_first_boot(cluster, f"{pool}-4", heals=heals)
-    run = cluster.run(maxRemediations="2", controlPlaneTimeout="45m", workersTimeout="60m")
+    run = cluster.run(maxRemediations="2", remediate="reboot-delete", controlPlaneTimeout="45m", workersTimeout="60m")
     run.succeeded()
     assert (len(cluster.reboot_times_by_uid), len(cluster.api_deleted_uids), cluster.judge.peak) == (
         1,

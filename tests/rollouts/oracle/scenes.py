@@ -99,7 +99,7 @@ class Scene:
         for second, what, which in self.troubles:
             simulation.at(second, lambda what=what, which=which: _happen(simulation, what, self.pool, which))
         judge = Judge(simulation, self.allowed)
-        settings = IMPATIENT | {"maxRemediations": str(self.allowed)}
+        settings = IMPATIENT | {"maxRemediations": str(self.allowed), "remediate": "reboot-delete"}
         talos = SimulatedTalos(simulation)
         shown = missing.taken_from(simulation, since) if missing else everything
         run = play(Stage(simulation, talos, "first", judge, self.kills, shown, pause=pause), settings)

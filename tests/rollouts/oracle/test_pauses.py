@@ -63,7 +63,10 @@ def test_run_that_wakes_up_from_a_freeze_does_not_remediate_if_another_run_has_t
             first.ended()
             first.simulation.advance(70)
             assert first.judge is not None
-            play(Stage(first.simulation, first.talos, "successor", first.judge), IMPATIENT | {"maxRemediations": "2"})
+            play(
+                Stage(first.simulation, first.talos, "successor", first.judge),
+                IMPATIENT | {"maxRemediations": "2", "remediate": "reboot-delete"},
+            )
             done.append(len(first.judge.acts))
 
         judge, run = ACTS[name].play(pause=(request, succeed))

@@ -330,7 +330,14 @@ def test_remediation_does_not_delete_it():
     times = {"controlPlaneTimeout": "60m", "workersTimeout": "60m", "pollInterval": "60s"}
     lab.run(repair="true", repairMachines="a-1", **times)
     assert (lab.removed, recorded(lab)) == (["a-1"], ["b-2"])
-    run = lab.run(3 * 3600, until=lambda: lab.api_deleted_uids, acknowledge="true", maxRemediations="2", **times)
+    run = lab.run(
+        3 * 3600,
+        until=lambda: lab.api_deleted_uids,
+        acknowledge="true",
+        maxRemediations="2",
+        remediate="reboot-delete",
+        **times,
+    )
     assert not lab.api_deleted_uids
     assert "b-2 may hold the last copy" in run.logged("R-data")
 

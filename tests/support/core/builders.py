@@ -19,7 +19,8 @@ def after(seconds: float) -> datetime:
 
 
 def parameters(**changes: object) -> Parameters:
-    return Parameters.model_validate({"clusterName": "homelab", **changes})
+    """Return run parameters under which remediation may also delete, so that its rules face both actions."""
+    return Parameters.model_validate({"clusterName": "homelab", "remediate": "reboot-delete", **changes})
 
 
 def machine(name: str, **changes: object) -> Machine:

@@ -70,6 +70,7 @@ class Bench:
             "clusterName": "homelab",
             "scope": self.step,
             "maxRemediations": "2",
+            "remediate": "reboot-delete",
             "workflowName": self.run_name,
             "workflowNamespace": RUN_NAMESPACE,
             "workflowUid": self.uid,

@@ -6,7 +6,7 @@ from tests.support.simulator import extra_faults
 
 REMEDIATING = {
     "maxRemediations": "2", "stuckAfter": "2m", "controlPlaneTimeout": "30m", "workersTimeout": "30m",
-    "pollInterval": "60s",
+    "pollInterval": "60s", "remediate": "reboot-delete",
 }  # fmt: skip
 
 

@@ -15,6 +15,8 @@ from guards.core.remediation.advice import decide_remediation, stuck_since
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step, is_answer_from
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
+from guards.parameters import Parameters
+from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
 
 HOUR = timedelta(hours=1)
@@ -111,7 +113,22 @@ def test_message_gives_reason_and_describe_command_when_no_remediation_action_is
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
     assert why in found.text
-    assert [each.command for each in found.remedies] == ["kubectl -n default describe machines.cluster.x-k8s.io w-1"]
+    assert found.remedies[0].command == "kubectl -n default describe machines.cluster.x-k8s.io w-1"
+    assert len(found.remedies) == (2 if remediate == "reboot" else 1)
+
+
+def test_by_default_a_machine_is_not_deleted_and_the_remedy_says_how_to_allow_that() -> None:
+    default = Parameters(cluster_name="homelab").remediate
+    found = next_for(down("w-1"), done(down("w-1")), remediate=default)
+    assert isinstance(found, Finding)
+    assert found.rule == "R-ladder"
+    assert [each.loss for each in found.remedies if "remediate: reboot-delete" in each.text] == [Risk.DATA]
+
+
+def test_deletion_is_not_suggested_for_a_machine_that_no_run_would_delete() -> None:
+    found = next_for(old("w-1"), done(old("w-1")), remediate="reboot")
+    assert isinstance(found, Finding)
+    assert [each.loss for each in found.remedies] == [Risk.NOTHING]
 
 
 def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:
