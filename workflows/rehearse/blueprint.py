@@ -24,12 +24,13 @@ from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks, encode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.parameter_specs import CanaryText, HooksText
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.shared.yaml_reading import InvalidYaml
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import INITIAL_TEMPLATE, START_TIME
-from workflows.rehearse.surroundings import simulated_check
+from workflows.rehearse.surroundings import simulated_check, simulated_preconditions
 from workflows.site import Cluster, Site
 from workflows.site.sections.forms import OBJECT_NAME, PATTERN_DESCRIPTIONS, ConfigSection, Provider, Version
 from workflows.site.sections.run_values import ParameterText, validate_parameters
@@ -48,7 +49,7 @@ _OTHER_PARAMETERS = tuple(
     spec.name for spec in KNOBS if spec.name not in (*_PARAMETERS_WITH_A_FIELD, *PER_RUN_PARAMETERS)
 )
 """The run parameters that a blueprint passes on unchanged. A new parameter is one of them."""
-_UNSAVED_PARAMETERS = {"siteValues", "notify", "notifySecret", "preconditions", "waive", "volumes"}
+_UNSAVED_PARAMETERS = {"siteValues", "notify", "notifySecret", "waive", "volumes"}
 """The run parameters that a snapshot file omits, because they can name hosts, claims, addresses or Secrets."""
 
 _FILE_MARKER = "# A cluster for rehearsals"  # only a file that begins so may be overwritten
@@ -106,7 +107,8 @@ class Blueprint(ConfigSection):
     control_plane: Pool
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
     """The MachineDeployments. In enforce mode they are listed in rollout order."""
-    enforce: bool | None = None
+    enforce: bool = True
+    """False for a cluster in watch mode."""
     control_plane_provider: Provider | None = None
     """The control-plane provider. Absent for the default, `talos`."""
     parameters: _OtherParameters = Field(default={})
@@ -126,8 +128,13 @@ class Blueprint(ConfigSection):
         # A key is `control-plane` or `workers/NAME`.
         exempt_keys = values.get("exempt", "").split(",")
         exempt_worker_names = [unique_pool_name(_pool_name_from_key(key), self.control_plane) for key in exempt_keys]
+        enforce = values.get("enforce") == "true"
+        parameters = {name: values[name] for name in _OTHER_PARAMETERS if values.get(name) and name != "preconditions"}
+        if enforce and not simulated_preconditions(values):
+            parameters["preconditions"] = ""  # without this entry, the workloads are compared
         update: dict[str, object] = {
-            "parameters": {name: values[name] for name in _OTHER_PARAMETERS if values.get(name)},
+            "enforce": enforce,
+            "parameters": parameters,
             "workers": tuple(_with_exemption(pool, pool.name in exempt_worker_names) for pool in self.workers),
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
@@ -136,9 +143,7 @@ class Blueprint(ConfigSection):
             update["control_plane_provider"] = provider
 
         blueprint = self.model_copy(update=update)
-        if values.get("enforce") == "true":
-            return blueprint._in_enforce_mode(values)
-        return blueprint
+        return blueprint._in_enforce_mode(values) if enforce else blueprint
 
     def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy with the parameters that only enforce mode has, and with the workers in rollout order."""
@@ -154,7 +159,6 @@ class Blueprint(ConfigSection):
         stable_for = {check.key: timedelta(seconds=check.stable_seconds) for check in checks}
         # An empty value becomes None, which a snapshot file omits.
         update: dict[str, object] = {
-            "enforce": True,
             "workers": tuple(sorted(self.workers, key=rollout_position)),
             "checks": tuple(stable_for) or None,
             "stable_for": stable_for or None,
@@ -164,12 +168,13 @@ class Blueprint(ConfigSection):
         return self.model_copy(update=update)
 
     def run_parameters(self) -> dict[str, str]:
-        """Return what `with_run_parameters` was given, with stand-ins for the checks, and without the windows."""
+        """Return what `with_run_parameters` was given, as far as it can be simulated, with stand-ins for the checks."""
         stable_for = self.stable_for or {}
         checks = [simulated_check(name, stable_for.get(name, timedelta(0))) for name in self.checks or ()]
         values = {
             "clusterName": self.cluster,
             "clusterNamespace": self.namespace,
+            "preconditions": WORKLOADS_ENTRY,
             **self.parameters,
             "enforce": "true" if self.enforce else "false",
             "workerOrder": ",".join(pool.name for pool in self.workers),

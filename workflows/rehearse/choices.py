@@ -3,11 +3,15 @@
 The simulator is imported inside the functions, so that other commands start without loading it.
 """
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from workflows.terminal.console import OutputFormat, print_output
 
-REMEDIATION_HEADING = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
+if TYPE_CHECKING:
+    from guards.simulator.rehearsals.fault import Fault
+    from guards.simulator.rehearsals.scenarios import Scenario
+
+REMEDIATION_HEADING = "remediation faults (a machine is stuck; remediation is enabled)"
 
 
 class _Choice(NamedTuple):
@@ -36,15 +40,10 @@ def print_scenarios(output: OutputFormat) -> None:
     from guards.simulator.rehearsals.catalogue import FAULTS
     from guards.simulator.rehearsals.scenarios import SCENARIOS
 
-    scenarios = []
-    for name, scenario in SCENARIOS.items():
-        scenarios.append(_Choice(name, scenario.summary, int(scenario.expected_exit_code)))
-    faults = []
-    for name, fault in FAULTS.items():
-        if name not in SCENARIOS:
-            faults.append(_Choice(name, fault.label, int(fault.expected_exit_code)))
+    scenarios = [_to_choice(scenario, scenario.summary) for scenario in SCENARIOS.values()]
+    faults = [_to_choice(fault, fault.label) for fault in FAULTS.values() if fault.name not in SCENARIOS]
 
-    scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"
+    scenario_section = f"scenarios, with their exit codes:\n{_format_choices(scenarios)}"
     fault_section = f"{REMEDIATION_HEADING}:\n{_format_choices(faults)}"
     table = f"{scenario_section}\n\n{fault_section}"
     choices = scenarios + faults
@@ -52,5 +51,13 @@ def print_scenarios(output: OutputFormat) -> None:
     print_output([choice._asdict() for choice in choices], output, table=table, name=names)
 
 
+def _to_choice(example: "Scenario | Fault", summary: str) -> _Choice:
+    """Describe the scenario or fault as it runs without flags."""
+    if example.needs_watch_mode:
+        return _Choice(example.name, f"{summary} (enforce: false)", int(example.expected_exit_code))
+    exit_code = example.expected_exit_code if example.gated_exit_code is None else example.gated_exit_code
+    return _Choice(example.name, summary, int(exit_code))
+
+
 def _format_choices(choices: list[_Choice]) -> str:
-    return "\n".join(f"{choice.name:<20} {choice.exit:>2}  {choice.summary}" for choice in choices)
+    return "\n".join(f"{choice.name:<20} {choice.exit:>3}  {choice.summary}" for choice in choices)

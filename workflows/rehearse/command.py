@@ -32,12 +32,12 @@ from workflows.terminal.target import parse_run_parameters, passed_flags, unused
 
 EXAMPLES = """\b
 examples:
-  capi-rollout rehearse                    list the scenarios
-  capi-rollout rehearse healthy --enforce  a timeline of each machine
-  capi-rollout rehearse healthy            the same without the gate
-  capi-rollout rehearse healthy --compare  both modes side by side
-  capi-rollout rehearse healthy --log      the log of the run
-  capi-rollout rehearse own-node           see a rule in action
+  capi-rollout rehearse                       list the scenarios
+  capi-rollout rehearse healthy               a timeline of each machine
+  capi-rollout rehearse healthy --no-enforce  the same without the gate
+  capi-rollout rehearse healthy --compare     both side by side
+  capi-rollout rehearse healthy --log         the log of the run
+  capi-rollout rehearse own-node              see a rule in action
   capi-rollout rehearse late-nodes --handover-grace 0s
 
 \b
@@ -48,8 +48,8 @@ your own cluster:
   capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
 _NOT_SIMULATED_NOTE = (
-    "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
-    "even if you have configured them."
+    "Volumes, hosts, images, disruption budgets, the node test, readinessGates and minReadySeconds are not simulated, "
+    "so this log may report them as missing or off."
 )
 
 
@@ -105,11 +105,14 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     enforce: Annotated[
         bool | None,
         typer.Option(
-            "--enforce/--no-enforce", help="Simulate enforce mode. Default: your cluster's mode; off for a SCENARIO."
+            "--enforce/--no-enforce",
+            help="Simulate with or without the gate. Default: with it, unless the cluster or the SCENARIO has "
+            "`enforce: false`.",
         ),
     ] = None,
     compare: Annotated[
-        bool, typer.Option("--compare", help="Show both modes side by side. Exits with the code of the enforced run.")
+        bool,
+        typer.Option("--compare", help="Show both modes side by side. Exits with the code of the gated run."),
     ] = False,
     seed: Annotated[int, typer.Option(help="Random seed for simulated durations.")] = 0,
     api: Annotated[str, typer.Option(metavar="v1beta2|v1beta1", help="Cluster API version to simulate.")] = "v1beta2",
@@ -154,7 +157,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
             prepared_runs = prepare_upgrades(source, settings_per_mode, faults=fault or [], only=only, save=save)
         else:
             prepared_runs = [prepare_example(scenario, settings) for settings in settings_per_mode]
-        if log and is_own_cluster:
+        if log:
             print_message(_NOT_SIMULATED_NOTE)
         if compare:
             watch_run, enforce_run = prepared_runs
@@ -182,7 +185,7 @@ def _mode_parameters(*, compare: bool, enforce: bool | None, has_format_flag: bo
     if compare:
         return [{"enforce": "false"}, {"enforce": "true"}]
     if enforce is None:
-        return [{}]  # one run, in the cluster's own mode
+        return [{}]  # one run, in the mode of the cluster or the scenario
     return [{"enforce": str(enforce).lower()}]
 
 

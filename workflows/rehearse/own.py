@@ -63,7 +63,7 @@ def prepare_example(name: str, settings: Settings) -> PreparedRun:
     fault = _find_fault(name, noun="scenario", other_names=SCENARIOS)
     replicas = fault.required_replicas or DEFAULT_POOL_SIZE  # some faults need a pool of a certain size
     control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": replicas})
-    cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane})
+    cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane, "enforce": not fault.needs_watch_mode})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
     arguments = " ".join((name, *format_flags(settings.parameter_overrides)))

@@ -11,10 +11,11 @@ from datetime import timedelta
 from guards.parameters import KNOBS, SCOPES, Parameters
 from guards.shared.check_specs import encode_checks
 from guards.shared.messages.text import did_you_mean
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst
-from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check
+from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check, simulated_preconditions
 from workflows.rehearse.workflow import SimulatedWorkflow
 
 _WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
@@ -22,8 +23,8 @@ _WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAME
 _RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
 _STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 """The health check that protects a scenario's replicated volume in enforce mode."""
-_ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage")
-_UNSIMULATED_PARAMETERS = ("preconditions", "requiredConditions", "rebootFreed")
+_ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage", "preconditions")
+_UNSIMULATED_PARAMETERS = ("requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""
 EXAMPLE_PARAMETERS = {"syncPeriod": "1m"}
 """The example cluster's controllers are as `install` leaves them."""
@@ -88,8 +89,9 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
         raise ValueError(f"unknown scenario {name!r}{hint}")
 
     scenario = SCENARIOS[name]
+    mode = {"enforce": "false" if scenario.needs_watch_mode else "true", "preconditions": WORKLOADS_ENTRY}
     parameters = build_run_parameters(
-        {"clusterName": CLUSTER, **EXAMPLE_PARAMETERS, **scenario.parameters, **overrides}
+        {"clusterName": CLUSTER, **EXAMPLE_PARAMETERS, **mode, **scenario.parameters, **overrides}
     )
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     apply_sync_period(simulation, parameters)
@@ -108,7 +110,7 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
 
 
 def build_run_parameters(values: Mapping[str, str]) -> Parameters:
-    """Validate the parameters of a simulated run. Watch mode has neither hooks nor checks."""
+    """Validate the parameters of a simulated run. Watch mode has no hooks, checks or preconditions."""
     if values.get("enforce") != "true":
         values = {name: value for name, value in values.items() if name not in _ENFORCE_ONLY_PARAMETERS}
     parameters = Parameters.model_validate(values)
@@ -119,7 +121,9 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
 
 
 def omit_unsimulated(values: Mapping[str, str]) -> dict[str, str]:
-    return {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
+    """Return the run parameters without those that the simulator cannot honor."""
+    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
+    return simulated | {"preconditions": simulated_preconditions(values)}
 
 
 def apply_sync_period(simulation: Simulation, parameters: Parameters) -> None:

@@ -81,7 +81,7 @@ def start_workload_monitor(
     if not parameters.compares_workloads:
         return None
     world = surroundings.world
-    monitor = WorkloadMonitor(surroundings.workload_sessions(parameters), parameters, world, world.resync)
+    monitor = WorkloadMonitor(surroundings.workload_sessions(), parameters, world, world.resync)
     _repeat_while_running(world, pod, monitor.refresh)
     return monitor
 

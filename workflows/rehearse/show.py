@@ -24,8 +24,8 @@ _FRAME_SECONDS = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
 _MAX_ANIMATION_SECONDS = 15.0  # however large the pools are
 _FIXED_COLUMNS = 40  # what a row of the table needs besides its two machine names
-_ROUTINE_RULES = ("next", "budget", "quorum", "order", "replacement")
-"""The rules that every rollout in enforce mode logs. The summary omits them, because its table shows their effect."""
+_ROUTINE_RULES = ("next", "budget", "quorum", "order", "replacement", "baseline", "workload")
+"""The rules that every rollout under the gate logs. The summary omits them, because its table shows their effect."""
 _ROUTINE_BACK_OFF = timedelta(minutes=1)
 """With a sync period up to this, a controller uses its permit before a person could prompt it."""
 _OVERLAP_RULE = "G3"  # tolerates a brief overlap of two control-plane replacements
@@ -177,8 +177,8 @@ def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = _
 
 def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
-    mode = "enforce mode" if rehearsal.enforce else "watch mode, without the gate"
-    yield f"A simulated cluster in {mode}. Times are hours:minutes.", "dim"
+    mode = "under the gate" if rehearsal.enforce else "in watch mode (enforce: false), without the gate"
+    yield f"A simulated cluster {mode}. Times are hours:minutes.", "dim"
     yield _BLANK_LINE
 
 
@@ -252,7 +252,7 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     most_down, _ = peak_unavailable(rehearsal.frames)
     if rehearsal.exit == 0 and most_down > 1 and not rehearsal.enforce:
         yield f"⚠ Nothing kept {most_down} machines from being down together.", "bold yellow"
-        yield f"  With the gate: {command} --enforce", "yellow"
+        yield f"  With the gate: {command.replace(' --no-enforce', '')} --enforce", "yellow"
     yield f"  Full log: {command} --log", "dim"
 
 

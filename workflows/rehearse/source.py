@@ -29,6 +29,7 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.state import SIMULATED_PROVIDERS
 from workflows.live.progress import PoolTimings, Source
 from workflows.rehearse.blueprint import (
@@ -138,7 +139,7 @@ class ClusterSource:
         problem = f"no readable WorkflowTemplate in namespace {target.namespace}"
         if site is None:
             print_message(f"{problem}; using the default parameters")
-            return {}
+            return {"enforce": "true", "preconditions": WORKLOADS_ENTRY}
         print_message(f"{problem}; using the parameters in {self.options.site or DEFAULT_SITE_FILE}")
         parameters = target.parameters
         return simulated_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)

@@ -1,17 +1,20 @@
-"""The parts of a simulation besides Cluster API: hooks, the sources of health checks, and a person who approves.
+"""The parts of a simulation besides Cluster API: hooks, health checks, workloads, and a person who approves.
 
 `rehearse` uses the defaults of `SimulatedEnvironment`. `simulate` overrides them with a test's hooks and faults.
 """
 
+from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import timedelta
+from typing import cast
 
-from guards.parameters import Parameters
-from guards.probes.context import ProbeTools
+from guards.kube.api.client import Client
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, PrometheusCheck
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.simulation import Simulation
-from guards.workloads.monitor import make_session_factory
+from guards.simulator.workloads import SimulatedWorkloads
 from guards.workloads.reader import SessionFactory
 
 
@@ -33,6 +36,7 @@ class SimulatedEnvironment:
 
     def __init__(self, world: Simulation) -> None:
         self.world = world
+        self.workloads = SimulatedWorkloads(world)
 
     def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         """Return the names of the hooks that are due, in the order in which they run."""
@@ -50,9 +54,9 @@ class SimulatedEnvironment:
         """Return what a failing check sees, or "" if it passes."""
         return self.world.volume.degraded_message if self.world.volume else ""
 
-    def workload_sessions(self, parameters: Parameters) -> SessionFactory:
-        """Return the access to the workload cluster. A rehearsal has no Secrets, so it is not connected."""
-        return make_session_factory(parameters, ProbeTools().secrets)
+    def workload_sessions(self) -> SessionFactory:
+        """Return the access to the workload cluster, as if it were connected."""
+        return lambda: nullcontext(cast("Client", self.workloads))  # the run calls only its `list`
 
     def last_fault_second(self) -> float:
         """Return the simulated second at which the last scheduled fault begins or ends.
@@ -60,6 +64,11 @@ class SimulatedEnvironment:
         A run is not declared stuck before then, because a failing check may still recover, for example.
         """
         return 0.0
+
+
+def simulated_preconditions(values: Mapping[str, str]) -> str:
+    """Reduce the run parameter `preconditions` to `workloads`, the only entry for which the simulator has objects."""
+    return WORKLOADS_ENTRY if WORKLOADS_ENTRY in values.get("preconditions", "").split(",") else ""
 
 
 def simulated_check(key: str, stable_for: timedelta) -> Check:

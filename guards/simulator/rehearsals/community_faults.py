@@ -6,7 +6,7 @@ from functools import partial
 from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
-from guards.simulator.rehearsals.fault import Fault, FaultContext, hang_permanently
+from guards.simulator.rehearsals.fault import MAY_DELETE, Fault, FaultContext, hang_permanently
 from guards.simulator.state import COMMUNITY
 from guards.simulator.world import World
 
@@ -74,6 +74,7 @@ COMMUNITY_FAULTS = (
         expected_exit_code=Exit.REFUSED,
         inject=enable_in_place_updates,
         rule="G2",
+        gated_exit_code=Exit.DONE,
     ),
     _community_fault(
         name="no-etcd-hook",
@@ -81,6 +82,8 @@ COMMUNITY_FAULTS = (
         expected_exit_code=Exit.TIMED_OUT,
         inject=_hang_without_etcd_hook,
         rule="R-hook",
+        parameters=COMMUNITY_PARAMETERS | MAY_DELETE,
+        needs_watch_mode=True,
         allows_remediation=True,
         follows_hang=True,
     ),

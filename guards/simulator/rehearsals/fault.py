@@ -23,6 +23,8 @@ from guards.simulator.timing import NEVER
 from guards.simulator.world import World
 
 MINUTE = 60.0
+MAY_DELETE = {"remediate": "reboot-delete"}
+"""The run parameters of a fault in which remediation goes on to delete the machine, or would."""
 _HANG_SUMMARY = "a new machine hangs"
 
 
@@ -66,7 +68,7 @@ class Fault:
 
     name: str
     summary: str
-    expected_exit_code: Exit  # on the example cluster
+    expected_exit_code: Exit  # on the example cluster in watch mode
     inject: Callable[[FaultContext], object]  # called after the rollout starts and before the first poll
     rule: str = ""  # the ID of the rule that the fault triggers, as shown in the log
     scope: str = ""  # control-plane or workers; empty for either
@@ -75,6 +77,8 @@ class Fault:
     allows_remediation: bool = False  # the run may reboot and delete machines
     follows_hang: bool = False  # a new machine hangs first, and this fault comes on top
     required_replicas: int = 0  # the pool size that the fault needs; 0 for any
+    gated_exit_code: Exit | None = None  # under the gate, if that changes it
+    needs_watch_mode: bool = False  # the gate leaves no occasion for the rule, so the example runs without it
 
     @property
     def needs_talos(self) -> bool:

@@ -16,6 +16,7 @@ from guards.shared.naming import HOLD_ANNOTATION, SKIP_REMEDIATION, UPDATE_IN_PR
 from guards.simulator import etcd_faults, faults
 from guards.simulator.records import RebootFault
 from guards.simulator.rehearsals.fault import (
+    MAY_DELETE,
     MINUTE,
     Fault,
     FaultContext,
@@ -106,10 +107,11 @@ REMEDIATION_FAULTS = (
     ),
     _remediation_fault(
         name="delete-after-reboot",
-        summary="a reboot does not help, so it is deleted",
+        summary="a reboot does not help, so `remediate: reboot-delete` deletes it",
         rule="act",
         inject=hang_permanently,
         expected_exit_code=Exit.DONE,
+        parameters=MAY_DELETE,
     ),
     _remediation_fault(
         name="budget-spent",
@@ -117,11 +119,11 @@ REMEDIATION_FAULTS = (
         rule="R-budget",
         inject=hang_permanently,
         expected_exit_code=Exit.REFUSED,
-        parameters={"maxRemediations": "1"},
+        parameters=MAY_DELETE | {"maxRemediations": "1"},
     ),
     _remediation_fault(
         name="reboots-only",
-        summary="a reboot does not help and deletes are disabled",
+        summary="a reboot does not help, and by default no machine is deleted",
         rule="R-ladder",
         inject=hang_permanently,
         expected_exit_code=Exit.REFUSED,
@@ -152,6 +154,7 @@ REMEDIATION_FAULTS = (
         name="restored",
         summary="the management cluster is restored from a backup",
         rule="R-restored",
+        needs_watch_mode=True,
         inject=hang_followed_by(_prepare_backup_restore),
     ),
     _remediation_fault(
@@ -171,12 +174,14 @@ REMEDIATION_FAULTS = (
         name="hands-off",
         summary="it is annotated with skip-remediation",
         rule="R-hands-off",
+        gated_exit_code=Exit.CLI_TIMEOUT,
         inject=hang_followed_by(on_new_machine(faults.annotate_machine, SKIP_REMEDIATION)),
     ),
     _remediation_fault(
         name="machine-paused",
         summary="an operator has paused it",
         rule="R-paused",
+        gated_exit_code=Exit.CLI_TIMEOUT,
         inject=hang_followed_by(_prepare_new_machine_pause),
     ),
     _remediation_fault(
@@ -189,6 +194,7 @@ REMEDIATION_FAULTS = (
         name="down-before",
         summary="it had been hanging for an hour when the run began",
         rule="R-before",
+        needs_watch_mode=True,
         inject=_hang_before_the_run,
         parameters=_BUDGET_OF_TWO,
     ),
@@ -234,12 +240,14 @@ REMEDIATION_FAULTS = (
         name="no-infrastructure",
         summary="a reboot does not help and the provider has lost the server",
         rule="R-infrastructure",
+        parameters=MAY_DELETE,
         inject=_hang_and_lose_the_server,
     ),
     _remediation_fault(
         name="lease-taken",
         summary="another run takes the Cluster's Lease",
         rule="R-withheld",
+        needs_watch_mode=True,
         inject=hang_followed_by(_prepare_lease_takeover),
     ),
 )

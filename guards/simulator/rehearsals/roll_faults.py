@@ -72,6 +72,7 @@ ROLL_FAULTS = (
         inject=partial(delay_readiness, 55.0),
         rule="G3",
         scope="control-plane",
+        needs_watch_mode=True,
     ),
     Fault(
         name="too-late-nodes",
@@ -80,6 +81,7 @@ ROLL_FAULTS = (
         inject=partial(delay_readiness, 5 * MINUTE),
         rule="G2",
         scope="control-plane",
+        gated_exit_code=Exit.DONE,
     ),
     Fault(
         name="blind",

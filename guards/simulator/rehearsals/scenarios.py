@@ -32,10 +32,12 @@ class Scenario:
 
     name: str
     summary: str
-    expected_exit_code: Exit
+    expected_exit_code: Exit  # in watch mode
     prepare: Callable[[Simulation], None]
     workers: int = 3
     parameters: Mapping[str, str] = field(default_factory=dict)
+    gated_exit_code: Exit | None = None  # under the gate, if that changes it
+    needs_watch_mode: bool = False  # the gate leaves nothing to show, so the scenario runs without it
 
     def simulation(
         self, seed: int = 0, api: str = "v1beta2", *, remediator: bool = False, enforce: bool = False
@@ -92,7 +94,11 @@ def _upgrade_workers(inject: Callable[[FaultContext], None]) -> Callable[[Simula
 
 
 def _community_scenario(
-    name: str, summary: str, expected: Exit, inject: Callable[[FaultContext], None] | None = None
+    name: str,
+    summary: str,
+    expected: Exit,
+    inject: Callable[[FaultContext], None] | None = None,
+    gated: Exit | None = None,
 ) -> Scenario:
     """Build a scenario for the community Talos provider, in which the control plane's `imageFactory` changes."""
 
@@ -107,6 +113,7 @@ def _community_scenario(
         expected_exit_code=expected,
         prepare=prepare,
         parameters=COMMUNITY_PARAMETERS,
+        gated_exit_code=gated,
     )
 
 
@@ -163,6 +170,7 @@ _SCENARIO_LIST = (
         summary="a commit for the control plane, then one for the workers",
         expected_exit_code=Exit.DONE,
         prepare=_upgrade_pools_in_turn,
+        needs_watch_mode=True,
     ),
     Scenario(
         name="thirteen",
@@ -174,25 +182,28 @@ _SCENARIO_LIST = (
     Scenario(name="converged", summary="nothing to do", expected_exit_code=Exit.DONE, prepare=_change_nothing),
     Scenario(
         name="late-nodes",
-        summary="Nodes are Ready 55 s late: G3 in watch mode",
+        summary="Nodes are Ready 55 s late: G3 allows the overlap",
         expected_exit_code=Exit.DONE,
         prepare=partial(_upgrade_with_late_nodes, 55.0),
+        needs_watch_mode=True,
     ),
     Scenario(
         name="too-late-nodes",
-        summary="Nodes are Ready 5 min late: two are down in watch mode",
+        summary="Nodes are Ready 5 min late: without the gate, two are down",
         expected_exit_code=Exit.REFUSED,
         prepare=partial(_upgrade_with_late_nodes, 5 * MINUTE),
+        gated_exit_code=Exit.DONE,
     ),
     Scenario(
         name="slow-nodes",
         summary="a Kubernetes upgrade; each new Node takes 12 min to be Ready",
         expected_exit_code=Exit.REFUSED,
         prepare=_upgrade_with_slow_nodes,
+        gated_exit_code=Exit.DONE,
     ),
     Scenario(
         name="storage-rebuild",
-        summary="a volume takes 30 min to rebuild after each wipe",
+        summary="a volume takes 30 min to rebuild; the gate waits for its health check",
         expected_exit_code=Exit.DONE,
         prepare=_upgrade_workers(_add_volume),
     ),
@@ -216,7 +227,7 @@ _SCENARIO_LIST = (
     ),
     Scenario(
         name="refusal",
-        summary="maxSurge is 1: preflight fails and prints the pause commands",
+        summary="maxSurge is 1: preflight fails",
         expected_exit_code=Exit.REFUSED,
         prepare=_commit_with_surge,
     ),
@@ -246,15 +257,17 @@ _SCENARIO_LIST = (
     ),
     Scenario(
         name="second-commit",
-        summary="a newer commit arrives mid-run: watch mode follows it",
+        summary="a newer commit arrives mid-run: under the gate, it needs a new run",
         expected_exit_code=Exit.DONE,
         prepare=_commit_twice,
+        gated_exit_code=Exit.REFUSED,
     ),
     Scenario(
         name="scaled",
-        summary="replicas change mid-run: watch mode fails, enforce mode follows",
+        summary="replicas change mid-run: under the gate, the run follows",
         expected_exit_code=Exit.REFUSED,
         prepare=_commit_and_scale,
+        gated_exit_code=Exit.DONE,
     ),
     _community_scenario(name="etcd-hook", summary="each machine is drained, then leaves etcd", expected=Exit.DONE),
     _community_scenario(
@@ -271,9 +284,10 @@ _SCENARIO_LIST = (
     ),
     _community_scenario(
         name="all-in-place",
-        summary="3 updates at once in watch mode",
+        summary="without the gate, 3 in-place updates at once",
         expected=Exit.REFUSED,
         inject=community_faults.enable_in_place_updates,
+        gated=Exit.DONE,
     ),
 )
 

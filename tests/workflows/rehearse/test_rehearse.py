@@ -21,6 +21,7 @@ from workflows.rehearse.show import render_table
 
 SNAPSHOT = {
     "cluster": "prod",
+    "enforce": False,
     "controlPlane": {"name": "prod", "replicas": 3},
     "workers": [
         {"name": "cpu", "replicas": 2},
@@ -203,7 +204,9 @@ def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshot
 
 
 def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -> None:
-    saved = Blueprint.model_validate(SNAPSHOT).with_run_parameters({"enforce": "true", "workerOrder": "one"})
+    saved = Blueprint.model_validate(SNAPSHOT).with_run_parameters(
+        {"enforce": "true", "workerOrder": "one", "preconditions": "images,workloads"}
+    )
     assert saved.enforce is True
     assert [pool.name for pool in saved.workers] == ["one", "cpu", "gpu"]
     assert saved.parameters == {}
@@ -251,7 +254,9 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     run: Run, cluster: Cluster, folder: Path, api: str
 ) -> None:
     rows = [{"name": "workersTimeout", "value": "50m"}, {"name": "scope", "value": "all"}]
-    values = json.dumps({"": {}, "default/homelab": {"controlPlaneTimeout": "40m", "enforce": "true"}})
+    values = json.dumps(
+        {"": {}, "default/homelab": {"controlPlaneTimeout": "40m", "enforce": "true", "preconditions": "workloads"}}
+    )
     steps = [{"inputs": {"parameters": [{"name": "siteValues", "value": values}]}}]
     cluster.template = 200, TEMPLATE | {"spec": {"arguments": {"parameters": rows}, "templates": steps}}
     with cluster.lock:

@@ -52,7 +52,7 @@ parameters:
   controlPlaneTimeout: 2h
   handoverGrace: 3m
   budgetScope: cluster
-  remediate: reboot
+  remediate: reboot-delete
   rebootMode: force
   stuckAfter: 40m
   requiredConditions: Quiet
@@ -125,7 +125,7 @@ def test_snapshot_keeps_the_parameters_that_name_no_host_or_secret(real: Paramet
     assert differences(real, prepared(read_snapshot(path)).parameters) == REHEARSAL | omitted
 
 
-@pytest.mark.parametrize("mode", ["", "enforce: true"], ids=["watch", "enforce"])
+@pytest.mark.parametrize("mode", ["enforce: false", ""], ids=["watch", "enforce"])
 def test_rehearsal_ends_at_the_deadline_of_the_config_or_the_template(mode: str) -> None:
     site = config(MINIMAL + mode)
     rehearsal = perform(prepared(blueprint_of(site)))
@@ -147,11 +147,11 @@ def test_rehearsal_does_not_remediate_without_the_credential() -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_healthy_rehearsal_reports_no_rule(seed: int, capsys: pytest.CaptureFixture[str]) -> None:
     assert EXAMPLE_PARAMETERS["syncPeriod"] == RECOMMENDED_PERIOD
-    rehearsal = rehearse_scenario("healthy", seed, overrides={"enforce": "true"})
+    rehearsal = rehearse_scenario("healthy", seed)
     print_rehearsal(rehearsal)
     assert "[" not in capsys.readouterr().out
 
 
 def test_rehearsal_reports_the_back_off_of_a_long_sync_period(capsys: pytest.CaptureFixture[str]) -> None:
-    print_rehearsal(rehearse_scenario("healthy", overrides={"enforce": "true", "syncPeriod": "10m"}))
+    print_rehearsal(rehearse_scenario("healthy", overrides={"syncPeriod": "10m"}))
     assert "[back-off]" in capsys.readouterr().out

@@ -35,7 +35,7 @@ from workflows.site.model import config_file_of
 def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     """Return the parts of the config that no simulation evaluates."""
     names = [f"check {check}" for check in decode_checks(parameters.checks)]
-    names += _precondition_names(parameters)
+    names += [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
     setting_by_feature = {
         "hosts.rebootFreed": parameters.reboot_freed,
@@ -96,10 +96,6 @@ def why_submit_is_needed(
     if parameters.model_copy(update={"scope": defaults.scope}) != defaults or not all(map(parameters.covers, scopes)):
         return "an automatic run would have other parameters"
     return ""
-
-
-def _precondition_names(parameters: Parameters) -> list[str]:
-    return [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
 
 
 def collect_export_warnings(site: Site) -> list[str]:
@@ -179,13 +175,15 @@ def unused_fault_warnings(faults: FaultInjector) -> Iterator[str]:
 
 
 def power_off_warnings(faults: FaultInjector, parameters: Parameters) -> Iterator[str]:
-    """Warn if a power loss had less effect than it may have on a real cluster."""
+    """Warn if a power loss had less effect than it may have on a real cluster.
+
+    A test can make a check fail, but not a precondition. So only `list_unsimulated_config` names those.
+    """
     if not parameters.enforce:
         return
-    # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.
+    # A dead host may fail real checks, such as those of storage. Here they were assumed to pass.
     checks = decode_checks(parameters.checks)
     assumed_to_pass = [f"check {check}" for check in checks if not faults.has_check_failed(check)]
-    assumed_to_pass += _precondition_names(parameters)
     removed_machines = faults.list_removed_after_power_off()
     if assumed_to_pass and removed_machines:
         yield (

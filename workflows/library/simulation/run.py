@@ -7,24 +7,20 @@ it in virtual time. The test's arguments decide how hooks, health checks and app
 import os
 import warnings
 from collections.abc import Callable, Collection, Mapping
-from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Literal, cast
+from typing import Literal
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.api.client import Client
 from guards.library.arguments import RunParameters
 from guards.library.results import to_public_findings
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, decode_checks
-from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
-from guards.workloads.reader import SessionFactory
 from workflows.library.runs import RunError, resolve_target, translate_errors
 from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import (
@@ -153,6 +149,9 @@ class _TestEnvironment(SimulatedEnvironment):
     faults: FaultInjector
     approval_delay: timedelta | None
 
+    def __post_init__(self) -> None:
+        self.workloads = self.faults.workloads
+
     def order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         return [key.name for key in self.hooks.hooks_by_key if key.phase is phase and key.name in names]
 
@@ -164,9 +163,6 @@ class _TestEnvironment(SimulatedEnvironment):
 
     def check_failure_message(self, check: Check) -> str:
         return "a simulated fault" if self.faults.is_check_failing(check) else ""
-
-    def workload_sessions(self, parameters: Parameters) -> SessionFactory:
-        return lambda: nullcontext(cast("Client", self.faults.workloads))  # the run calls only its `list`
 
     def last_fault_second(self) -> float:
         return self.faults.last_fault_second
@@ -182,10 +178,7 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
 def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
     values = simulated_run_parameters(site, cluster.namespace, cluster.name, arguments)
-    simulated = {"pollInterval": _POLL_INTERVAL} | omit_unsimulated(values)
-    if WORKLOADS_ENTRY in values.get("preconditions", "").split(","):
-        simulated["preconditions"] = WORKLOADS_ENTRY  # the only one for which the simulator has objects
-    return simulated
+    return {"pollInterval": _POLL_INTERVAL} | omit_unsimulated(values)
 
 
 def _collect_warnings(

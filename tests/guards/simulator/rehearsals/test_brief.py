@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from guards.simulator.rehearsals.scenarios import SCENARIOS
-from tests.guards.simulator.rehearsals.played import played
+from tests.guards.simulator.rehearsals.played import by_default, played
 from workflows.rehearse.rehearsal import READY, Frame, ServerSlot, peak_unavailable
 from workflows.rehearse.show import MAX_WIDTH, animate_summary, render_summary, render_table
 
@@ -23,8 +23,9 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(name: str) -> None:
-    lines = render_summary(played(name)).splitlines()
+@pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
+def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(play, name: str) -> None:
+    lines = render_summary(play(name)).splitlines()
     assert len(lines) <= 35
     assert [line for line in lines if len(line) > MAX_WIDTH and not line.startswith("    kubectl ")] == []
 
