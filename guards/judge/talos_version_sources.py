@@ -21,7 +21,7 @@ from guards.core.preconditions.images import redact_url
 from guards.judge.os_images import find_image_versions
 from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import format_minor_version
+from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS, format_minor_version
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal_mode
 from guards.judge.talos_images import find_installer_image, image_tag
@@ -29,26 +29,6 @@ from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
 from guards.talos.versions import MinorVersion, parse_minor_version
 
-KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
-    (1, 2): ((1, 23), (1, 25)),
-    (1, 3): ((1, 24), (1, 26)),
-    (1, 4): ((1, 25), (1, 27)),
-    (1, 5): ((1, 26), (1, 28)),
-    (1, 6): ((1, 24), (1, 29)),
-    (1, 7): ((1, 25), (1, 30)),
-    (1, 8): ((1, 26), (1, 31)),
-    (1, 9): ((1, 27), (1, 32)),
-    (1, 10): ((1, 28), (1, 33)),
-    (1, 11): ((1, 29), (1, 34)),
-    (1, 12): ((1, 30), (1, 35)),
-    (1, 13): ((1, 31), (1, 36)),
-    (1, 14): ((1, 32), (1, 37)),
-    (1, 15): ((1, 33), (1, 38)),
-}
-"""The oldest and newest supported Kubernetes version for each Talos minor version.
-
-Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
-"""
 _TALOS_RELEASE_TAG = re.compile(r"v\d+\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""

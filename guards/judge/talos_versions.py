@@ -12,11 +12,15 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import TALOS_BY_PROVIDER_RELEASE, TESTED_TALOS, format_minor_version
+from guards.judge.talos.releases import (
+    KUBERNETES_RANGE_BY_TALOS,
+    TALOS_BY_PROVIDER_RELEASE,
+    TESTED_TALOS,
+    format_minor_version,
+)
 from guards.judge.talos.rendering import declared_talos_version, is_generated, resolve_talos_version, talosctl_version
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
 from guards.judge.talos_version_sources import (
-    KUBERNETES_RANGE_BY_TALOS,
     TalosVersion,
     find_boot_talos,
     find_declared_talos,

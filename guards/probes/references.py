@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.kube.access import BOOTSTRAP_GROUP, SECRET, pluralize_kind
+from guards.kube.access import BOOTSTRAP_GROUP, SECRET, infrastructure_kind, pluralize_kind
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.provider import infrastructure_advice
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import get_dict, get_list, get_str, is_deleting
@@ -124,9 +125,15 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
     UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
-    if _is_of_configured_provider(context, template_ref):
+    if template_ref.group != BOOTSTRAP_GROUP:
         status = Status.UNKNOWN
-        fix = "check `infrastructure` in rollout.yaml, export and sync"
+        template_kind = context.cluster.discovered(template_ref.group, template_ref.kind)
+        fix = infrastructure_advice(
+            infrastructure_kind(template_ref.kind, template_ref.group, template_kind.versions[0])
+        )
+    elif _is_of_configured_provider(context, template_ref):
+        status = Status.UNKNOWN
+        fix = "run capi-rollout export, and sync"
     else:
         status = Status.SKIPPED
         fix = "grant that to check it"
@@ -137,8 +144,6 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
 
 
 def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -> bool:
-    if template_ref.group != BOOTSTRAP_GROUP:
-        return True  # an infrastructure template
     adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
     return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
 

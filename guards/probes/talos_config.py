@@ -10,7 +10,9 @@ from functools import cache
 
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.judge.successor import Capabilities
+from guards.judge.successor import Capabilities, Successor
+from guards.judge.talos.releases import format_minor_version
+from guards.judge.talos.rendering import declared_talos_version, is_generated, resolve_talos_version, talosctl_version
 from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
 from guards.probes.successor_reader import read_successor, with_members
@@ -42,3 +44,20 @@ def check_talos_config(context: ProbeContext, pool: Pool) -> Iterator[Preconditi
             )
 
         yield from evaluate_rules(pool, with_members(context, pool, successor), CONFIGURATION_RULES)
+        yield from _require_recent_talosctl(pool, successor)
+
+
+def _require_recent_talosctl(pool: Pool, successor: Successor) -> Iterator[PreconditionOutcome]:
+    """Hold a pool whose `talosVersion` talosctl does not know. It would validate the configuration of an older one."""
+    config = successor.talos_config
+    if config is None or not (is_generated(config) and declared_talos_version(successor)):
+        return
+    target, available = resolve_talos_version(successor, config), talosctl_version(successor)
+    if target and available and available < target:
+        needed = format_minor_version(target)
+        text = f"talosctl {format_minor_version(available)} is too old to validate a configuration for Talos {needed}"
+        fix = safe_remedy(
+            f"in rollout.yaml set `preconditions: {{talosctl: {{tag: {needed}.0}}}}`, then capi-rollout export, "
+            f"and sync; for `plan`, install talosctl {needed}"
+        )
+        yield PreconditionOutcome("talos-config", Status.UNKNOWN, pool.reference, pool.name, text, remedies=(fix,))

@@ -35,6 +35,7 @@ from workflows.holding.gaps import find_gap
 from workflows.init import management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
 from workflows.init.pending import describe_pending_rollout
+from workflows.manifests.talosctl_image import TESTED_RELEASE, Release
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.installation import EventBus
@@ -61,7 +62,7 @@ class Cluster:
     may_have_pending_rollout: bool = False
     provider: str = registry.DEFAULT_PROVIDER
     service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
-    talos_release: talosctl.Release = talosctl.TESTED_RELEASE  # its newest, which decides the tag of talosctl
+    talos_release: Release = TESTED_RELEASE  # its newest, which decides the tag of talosctl
     storage_entries: tuple[StorageEntry, ...] = ()  # detected in the workload cluster
 
     def __str__(self) -> str:

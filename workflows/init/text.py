@@ -9,8 +9,8 @@ from guards.kube.capi.control_planes import registry
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.durations import format_duration
 from workflows.connect.volumes import format_storage_entry
-from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
+from workflows.manifests.talosctl_image import format_image_tag
 from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
@@ -155,7 +155,7 @@ def _render_talosctl(clusters: Sequence[Cluster]) -> str:
             releases.append(cluster.talos_release)
     if not releases:
         return ""
-    setting = f"talosctl: {{tag: {talosctl.format_image_tag(releases)}}}"
+    setting = f"talosctl: {{tag: {format_image_tag(releases)}}}"
     return f"  {setting:<26} # the Talos configuration is valid; `capi-rollout doctor` checks the tag\n"
 
 

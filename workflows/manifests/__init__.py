@@ -5,6 +5,7 @@ permits, and `admission/validations.py` has the rules by which the gate admits a
 
 `rbac` and `checks` say who may do what. `settings` carries the config file's values to the steps, in the text that
 `settings_text` writes. `sizes` has the limits that a large fleet meets, and `customize` what a user may change.
+`talosctl_image` chooses the sidecar's release.
 `cluster` generates a cluster's pools, and `events` has the models for `workflows/sensor.py`. `node_test/` is not
 exported: `connect` deploys it in a workload cluster.
 

@@ -97,11 +97,10 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, RbacRule
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
 
-    if site.preconditions.images and cluster.uses_sidero:
+    if site.preconditions.images and cluster.may_use_sidero:
         yield CLUSTER_WIDE, RbacRule(SIDERO_GROUP, ("environments", "serverclasses"), _LIST)
 
-    adapter = site.adapter_of(cluster)
-    if site.preconditions.talosctl and adapter and adapter.uses_talos:
+    if site.preconditions_of(cluster).talosctl:
         # The rule is cluster-wide, because the Talos provider's namespace differs between installations.
         rule = RbacRule(
             TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), resource_names=(TALOS_PROVIDER_NAME,)

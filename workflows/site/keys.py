@@ -194,13 +194,13 @@ class SiteKeys(ConfigSection):
 
     def reboots_hosts(self, cluster: Cluster) -> bool:
         """Return whether `hosts.rebootFreed` applies to a cluster."""
-        return self.hosts.reboot_freed and self.enforces(cluster) and cluster.uses_sidero
+        return self.hosts.reboot_freed and self.enforces(cluster) and cluster.may_use_sidero
 
     def preconditions_of(self, cluster: Cluster) -> Preconditions:
         """Return the preconditions of a cluster's runs. A run reboots only a host that the `hosts` probe has found."""
         adapter = self.adapter_of(cluster)
         derived = {
-            "hosts": self.reboots_hosts(cluster) or (self.preconditions.hosts and cluster.has_host_inventory),
+            "hosts": self.reboots_hosts(cluster) or (self.preconditions.hosts and cluster.may_have_host_inventory),
             "talosctl": bool(adapter and adapter.uses_talos) and self.preconditions.talosctl,
         }
         return self.preconditions.model_copy(update=derived)

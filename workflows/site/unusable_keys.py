@@ -11,7 +11,7 @@ from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 from workflows.site.keys import SiteKeys
 from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.sections.forms import ConfigSection, KeyPath, make_validation_error
-from workflows.site.sections.pools import sets_installer_image
+from workflows.site.sections.pools import find_installer_image
 
 ENFORCE_ONLY_KEYS = ("soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
 """The config file keys (in snake case) that watch mode rejects, at the top, cluster or pool level.
@@ -116,7 +116,7 @@ def require_supported_image_factory(site: SiteKeys) -> None:
                     f"{site.provider_of(cluster)}. Set that key if you run the community providers, or remove "
                     "imageFactory; `imageFactory: {}` in a pool overrides `defaults`"
                 )
-            if sets_installer_image(pool.strategic_patches):
+            if find_installer_image(pool.strategic_patches):
                 raise ValueError(
                     f"{subject} and a strategic patch both set machine.install.image, and only one can apply. "
                     "Remove the image from the patch; talosVersion selects the version of the factory's image"

@@ -10,6 +10,27 @@ TESTED_TALOS: MinorVersion = (1, 13)
 HOSTNAME_CONFIG_SINCE: MinorVersion = (1, 12)
 """The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
 
+KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
+    (1, 2): ((1, 23), (1, 25)),
+    (1, 3): ((1, 24), (1, 26)),
+    (1, 4): ((1, 25), (1, 27)),
+    (1, 5): ((1, 26), (1, 28)),
+    (1, 6): ((1, 24), (1, 29)),
+    (1, 7): ((1, 25), (1, 30)),
+    (1, 8): ((1, 26), (1, 31)),
+    (1, 9): ((1, 27), (1, 32)),
+    (1, 10): ((1, 28), (1, 33)),
+    (1, 11): ((1, 29), (1, 34)),
+    (1, 12): ((1, 30), (1, 35)),
+    (1, 13): ((1, 31), (1, 36)),
+    (1, 14): ((1, 32), (1, 37)),
+    (1, 15): ((1, 33), (1, 38)),
+}
+"""The oldest and newest supported Kubernetes version for each Talos minor version.
+
+Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
+"""
+
 _MACHINE_FIELDS = (
     "type token ca acceptedCAs certSANs controlPlane kubelet pods network disks install files env time sysctls sysfs "
     "registries systemDiskEncryption features udev logging kernel seccompProfiles baseRuntimeSpecOverrides nodeLabels "

@@ -22,7 +22,7 @@ from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.capi.machines import ParsedMachine
-from guards.kube.capi.provider import is_configured_kind
+from guards.kube.capi.provider import infrastructure_advice, is_configured_kind
 from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import creation_time, get_str, get_time
@@ -278,15 +278,9 @@ class _UnreadableKind(Exception):
 
 
 def _not_served_message(kind: Kind, error: NotServed) -> str:
-    advice = f"install the infrastructure provider of {kind}; {_config_advice(kind)}"
+    advice = f"install the infrastructure provider of {kind}; {infrastructure_advice(kind)}"
     return f"{kind.resource} cannot be read ({error}): next: {advice}"
 
 
 def _forbidden_message(kind: Kind, why: str) -> str:
-    return f"{kind.resource} cannot be read ({why}): next: {_config_advice(kind)}"
-
-
-def _config_advice(kind: Kind) -> str:
-    """Return the instruction for adding this infrastructure kind to the config file."""
-    entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
-    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"
+    return f"{kind.resource} cannot be read ({why}): next: {infrastructure_advice(kind)}"

@@ -1,8 +1,9 @@
-"""Check, without I/O, that the Cluster's control plane matches the configured `controlPlaneProvider`."""
+"""Check, without I/O, that the Cluster's control plane matches `controlPlaneProvider`, and advise on the config."""
 
 from dataclasses import replace
 
 from guards.core.model import Pool, Snapshot
+from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope
 from guards.shared.values import Reference
@@ -12,6 +13,12 @@ def is_configured_kind(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
     providers = [adapter.provider for adapter in registry.adapters_for_kind(kind)]
     return parameters.control_plane_provider in providers
+
+
+def infrastructure_advice(kind: Kind) -> str:
+    """Return the instruction for adding this kind of infrastructure machine to the config file."""
+    entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
+    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"
 
 
 def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.judge.successor import ConfigObject, Member, Successor
-from guards.judge.talos_version_sources import KUBERNETES_RANGE_BY_TALOS
+from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
 from tests.guards.judge.pools import found, installer, levels, part, successor, talos
 
 RULE = "etcd_too_old"

@@ -56,7 +56,7 @@ HEALTHY = {
         ("remove", "/machine/network/hostname", None), hostname={"source": "MachineName"}
     ),
     "hostname as a document": {"talosVersion": "v1.12.1", "hostname": {"source": "MachineName"}},
-    "a newer talosVersion": strategic(FINE, talosVersion="v1.13", generateType="join"),
+    "the old name of the worker type": strategic(FINE, generateType="join"),
 }
 INVALID = {
     "strategicPatches[1]: unknown key machine.instal;": strategic(FINE, f"machine: {{instal: {{{PLANTED}: a}}}}", FINE),
@@ -127,12 +127,12 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
 @pytest.mark.parametrize(
     ("spec", "statuses"),
     [
-        (strategic("machine: {time: {fresh: a}}", talosVersion="v1.13"), [Status.UNKNOWN]),
+        (strategic("machine: {time: {fresh: a}}", talosVersion="v1.13"), [Status.UNKNOWN, Status.UNKNOWN]),
         (
             strategic("machine: {install: {fresh: a, image: example.org/installer/0a:v1.99.0}}"),
             [Status.SKIPPED, Status.UNKNOWN],  # the tables lack that version
         ),
-        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.13"), [Status.FAILED]),
+        (strategic("machine: {install: {wipe: 3}}", talosVersion="v1.13"), [Status.FAILED, Status.UNKNOWN]),
         (operations(("test", "/cluster/clusterName", "homelab")), [Status.SKIPPED]),
     ],
 )
@@ -140,6 +140,14 @@ def test_talos_config_precondition_fails_for_a_type_error_but_not_for_a_key_of_a
     real: Path, spec: Object, statuses: list[Status]
 ) -> None:
     assert [each.status for each in evaluated(context(real, **spec))] == statuses
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("scope", [Scope.CONTROL_PLANE, Scope.WORKERS])
+def test_talosctl_that_is_older_than_talos_version_holds_the_pool_and_names_the_tag(real: Path, scope: Scope) -> None:
+    (outcome,) = evaluated(context(real, **strategic(FINE, talosVersion="v1.13")), scope)
+    assert (outcome.rule, outcome.status) == ("talos-config", Status.UNKNOWN)
+    assert "talosctl: {tag: v1.13.0}" in outcome.remedies[0].text
 
 
 @pytest.mark.thorough

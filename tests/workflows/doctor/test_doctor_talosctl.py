@@ -10,6 +10,7 @@ from workflows.doctor.checks import providers
 from workflows.doctor.checks.programs import check_release
 from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.holding.deployments import ProviderController, Version
+from workflows.site import Site
 
 
 @pytest.mark.parametrize(
@@ -27,8 +28,9 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
     provider: str, tag: str, mark: str, next_step: str
 ) -> None:
     container = {"image": f"ghcr.io/siderolabs/cluster-api-talos-controller:{provider}"}
+    config = {"image": {"tag": "1"}, "clusters": [{"name": "homelab"}]}
     facts: Any = SimpleNamespace(
-        site=SimpleNamespace(preconditions=SimpleNamespace(talosctl=tag and SimpleNamespace(tag=tag))),
+        site=Site.model_validate(config | {"preconditions": {"talosctl": {"tag": tag} if tag else False}}),
         adapters=(TALOS,),
         served_version=lambda _kind: "v1alpha3",
         list_objects=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],

@@ -23,6 +23,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.deployments import find_container
 from workflows.holding.evidence import EXPORT_HINT
+from workflows.manifests.talosctl_image import talosctl_image
 from workflows.site import Cluster
 
 _LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
@@ -124,7 +125,7 @@ def _check_bootstrap_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     if unknown := sorted(installed - releases.TALOS_BY_PROVIDER_RELEASE.keys()):
         message = f"not checked: the Talos on which the bootstrap provider {', '.join(unknown)} is built"
         yield warning_row(f"{message}; upgrade capi-rollout, or set talosVersion in each pool", _LIST_DEPLOYMENTS)
-    elif image := facts.site.preconditions.talosctl:
+    elif image := talosctl_image(facts.site):
         yield _check_talosctl([releases.TALOS_BY_PROVIDER_RELEASE[release] for release in installed], image.tag)
 
 

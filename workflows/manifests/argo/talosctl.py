@@ -11,6 +11,7 @@ from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.argo.trials import DRILL_STEP
 from guards.shared.naming import TALOSCTL_FOLDER, TALOSCTL_PATH
 from workflows.manifests.metadata import Manifest
+from workflows.manifests.talosctl_image import talosctl_image
 from workflows.site import Site
 
 _PRECONDITION_STEPS = ("preflight", *SCOPES, WAIT_STEP, DRILL_STEP)
@@ -24,11 +25,8 @@ The binary is about 110 MB, and is read into memory whole when it is copied.
 
 def sidecar_image(site: Site) -> str | None:
     """Return the sidecar's image. None if the `talosctl` precondition is off, or no enforced cluster uses Talos."""
-    adapters = filter(None, map(site.adapter_of, site.enforced))
-    configured_image = site.preconditions.talosctl
-    if configured_image and any(adapter.uses_talos for adapter in adapters):
-        return configured_image.reference
-    return None
+    image = talosctl_image(site)
+    return image.reference if image else None
 
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:

@@ -72,10 +72,20 @@ class Infrastructure(ConfigSection):
         return infrastructure_kind(self.machines, self.group, self.version)
 
 
-_KNOWN_INFRASTRUCTURE = (
-    Infrastructure(version="v1alpha3", machines="MetalMachine", templates="MetalMachineTemplate"),
-    Infrastructure(version="v1beta1", machines="Metal3Machine", templates="Metal3MachineTemplate"),
+_SIDERO_MACHINE = "MetalMachine"
+_METAL3_MACHINE = "Metal3Machine"
+_KNOWN_VERSIONS = {
+    _SIDERO_MACHINE: "v1alpha3",
+    _METAL3_MACHINE: "v1beta1",
+    "TinkerbellMachine": "v1beta1",
+    "DevMachine": "v1beta2",
+    "DockerMachine": "v1beta2",
+}
+_KNOWN_INFRASTRUCTURE = tuple(
+    Infrastructure(version=version, machines=kind, templates=f"{kind}Template")
+    for kind, version in _KNOWN_VERSIONS.items()
 )
+"""The kinds of a cluster that names none. They only end up in Roles, which need neither the CRD nor its version."""
 
 
 def _wrap_single_mapping(value: object) -> object:
@@ -148,9 +158,10 @@ class Cluster(ConfigSection):
             json_schema_input_type=Infrastructure | tuple[Infrastructure, ...],
         ),
     ] = _KNOWN_INFRASTRUCTURE
-    """The infrastructure providers of this cluster's machines.
+    """The kinds of this cluster's machines, which runs may read. The default is those of Sidero Metal, Metal3,
+    Tinkerbell and Cluster API's Docker provider.
 
-    Generated manifests use the first; RBAC permissions cover all of them.
+    If `overlay` is set, it is required, and the generated manifests use the first.
     """
     parameters: RunValues = Field(default={}, json_schema_extra=RUN_PARAMETERS_SCHEMA)
     """Overrides the top-level `parameters` for this cluster."""
@@ -232,6 +243,12 @@ class Cluster(ConfigSection):
             raise ValueError(f"overlay {self.overlay!r} is reserved for the orchestrator; choose another folder")
         if self.overlay and not (self.control_plane and self.workers):
             raise ValueError("an overlay needs controlPlane and at least one entry of workers")
+        if self.overlay and not self.names_infrastructure:
+            raise ValueError(
+                "an overlay needs infrastructure, because the generated pools name the kind of their machines; for "
+                "Sidero Metal, add `infrastructure: {version: v1alpha3, machines: MetalMachine, templates: "
+                "MetalMachineTemplate}`"
+            )
 
         require_unique("workers", [pool.name for pool in self.workers])
         require_unique("workerOrder", self.worker_order)
@@ -255,13 +272,24 @@ class Cluster(ConfigSection):
         return self
 
     @property
-    def has_host_inventory(self) -> bool:
-        """Whether a run can read the bare-metal hosts behind this cluster's machines."""
-        return any(provider.machines in ("MetalMachine", "Metal3Machine") for provider in self.infrastructure)
+    def names_infrastructure(self) -> bool:
+        """Whether the config says which kinds of machine the cluster has. Otherwise only a run finds that out."""
+        return self.infrastructure != _KNOWN_INFRASTRUCTURE
+
+    @property
+    def may_have_host_inventory(self) -> bool:
+        """Whether the cluster can have machines whose bare-metal hosts a run can read."""
+        return any(provider.machines in (_SIDERO_MACHINE, _METAL3_MACHINE) for provider in self.infrastructure)
+
+    @property
+    def may_use_sidero(self) -> bool:
+        """Whether the cluster can be on Sidero Metal. Permissions and checks follow from this."""
+        return any(provider.machines == _SIDERO_MACHINE for provider in self.infrastructure)
 
     @property
     def uses_sidero(self) -> bool:
-        return any(provider.machines == "MetalMachine" for provider in self.infrastructure)
+        """Whether the cluster is known to be on Sidero Metal. Statements about its hosts follow from this."""
+        return self.names_infrastructure and self.may_use_sidero
 
 
 class PoolEntry(NamedTuple):

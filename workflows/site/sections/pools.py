@@ -7,6 +7,7 @@ import yaml
 from pydantic import Field, WithJsonSchema
 from pydantic.alias_generators import to_camel
 
+from guards.shared.messages.text import short_repr
 from workflows.site.sections.checks import Checks
 from workflows.site.sections.forms import BOOTLOADER, NOT_BLANK, ConfigSection, KeyPath, Name, TalosVersion, Version
 from workflows.site.sections.hooks import Hooks
@@ -137,8 +138,9 @@ def _missing_key_errors(pool: object, path: KeyPath) -> Iterator[dict[str, Any]]
             yield {"type": "missing", "loc": (*path, yaml_key), "input": pool}
 
 
-def sets_installer_image(patches: Iterable[str]) -> bool:
-    """Return whether a strategic patch sets `machine.install.image`, which the provider derives from the schematic."""
+def find_installer_image(patches: Iterable[str]) -> str:
+    """Return the `machine.install.image` that strategic patches end up setting, or "" if they set none."""
+    image = ""
     for patch in patches:
         try:
             documents = list(yaml.safe_load_all(patch))
@@ -149,5 +151,5 @@ def sets_installer_image(patches: Iterable[str]) -> bool:
             for key in ("machine", "install", "image"):
                 value = value.get(key) if isinstance(value, dict) else None
             if value:
-                return True
-    return False
+                image = value if isinstance(value, str) else short_repr(value)
+    return image

@@ -8,20 +8,38 @@ from pydantic.alias_generators import to_camel
 
 from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, validate_waiver
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from workflows.site.sections.forms import IMAGE_REFERENCE, IMAGE_REPOSITORY, PATTERN_DESCRIPTIONS, ConfigSection, Name
-from workflows.site.sections.installation import Image
+from workflows.site.sections.forms import (
+    DIGEST,
+    IMAGE_REFERENCE,
+    IMAGE_REPOSITORY,
+    IMAGE_TAG,
+    PATTERN_DESCRIPTIONS,
+    ConfigSection,
+    Name,
+)
 
 _TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
-_TESTED_TALOSCTL_TAG = "v1.12.6"
 NODE_TEST_IMAGE = "docker.io/library/python:3.13-alpine"
 _DEPENDENTS = {"localVolumes": "allVolumes", "workloads": "nodeTest"}
 
 
-class TalosctlImage(Image):
+class TalosctlImage(ConfigSection):
     """The official talosctl image, or a mirror of it."""
 
     name: Annotated[str, Field(pattern=IMAGE_REPOSITORY)] = _TALOSCTL_IMAGE
     """Repository of the image, without a tag."""
+    tag: Annotated[str, Field(pattern=IMAGE_TAG)] | None = None
+    """Image tag. The default is the newest Talos that the pools of this file name, or else the tested release. If you
+    set it, use your newest Talos version, or that of the bootstrap provider if it is older.
+    """
+    digest: Annotated[str, Field(pattern=DIGEST)] | None = None
+    """Image digest (`sha256:...`), to pin the tag."""
+
+    @model_validator(mode="after")
+    def _require_tag_for_digest(self) -> "TalosctlImage":
+        if self.digest and not self.tag:
+            raise ValueError("digest pins one release, but the default tag follows the pools; set tag too")
+        return self
 
 
 class DisruptionBudgets(ConfigSection):
@@ -36,7 +54,7 @@ def _expand_budgets_switch(value: object) -> object:
 
 
 def _expand_talosctl_switch(value: object) -> object:
-    return {"tag": _TESTED_TALOSCTL_TAG} if value is True or value is None else value
+    return {} if value is True or value is None else value
 
 
 class ClusterPreconditions(ConfigSection):
@@ -60,8 +78,8 @@ class Preconditions(ClusterPreconditions):
         TalosctlImage | Literal[False],
         BeforeValidator(_expand_talosctl_switch, json_schema_input_type=bool | TalosctlImage | None),
     ] = Field(default=True, validate_default=True)
-    """Validate the Talos configuration with the talosctl of this image. Use your newest Talos version as the tag, or
-    that of the bootstrap provider if it is older.
+    """For Talos clusters: validate the machine configuration with talosctl. Name an image to use a mirror, or another
+    release.
     """
     hosts: bool = True
     """For Sidero Metal and Metal3: verify that the bare-metal host of a removed machine can be reused for its

@@ -47,10 +47,14 @@ def test_talosctl_sidecar_has_a_restricted_security_context_and_mounts_no_secret
 
 
 @pytest.mark.thorough
-def test_no_talosctl_sidecar_if_unconfigured_or_in_watch_mode_or_with_only_kubeadm_clusters(site: Site) -> None:
+def test_no_talosctl_sidecar_if_turned_off_or_in_watch_mode_or_with_only_kubeadm_clusters(site: Site) -> None:
     machines = site.model_dump(by_alias=True)["clusters"][0]["infrastructure"]
     kubeadm = {"name": "lab", "namespace": "lab", "controlPlaneProvider": "kubeadm", "infrastructure": machines}
-    for each in (changed(site, preconditions={}), changed(site, enforce=False), changed(site, clusters=[kubeadm])):
+    for each in (
+        changed(site, preconditions={"talosctl": False}),
+        changed(site, enforce=False),
+        changed(site, clusters=[kubeadm]),
+    ):
         assert sidecars(template.build(each)) == {}
 
 

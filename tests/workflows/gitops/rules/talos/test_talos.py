@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
-from guards.judge.talos_version_sources import KUBERNETES_RANGE_BY_TALOS
+from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS, SECTION_FIELDS, TESTED_TALOS
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
 
 V1BETA1 = """
