@@ -26,8 +26,8 @@ cluster-api:
     the tested one gets a warning.
   do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
 backstop:
-  means: The [backstop](install.md#unattended-operation) checks the clusters between runs. It is recommended, and not required.
-  do: Set `backstop` to `continue`, and install again. After you turn it off, delete its CronWorkflow.
+  means: The [backstop](install.md#unattended-operation) checks the clusters between runs. It is on by default.
+  do: Remove the key `backstop`, and install again. After you turn it off, delete its CronWorkflow.
 clusters:
   means: Each Cluster in `rollout.yaml` exists, and has the kind of control plane that `controlPlaneProvider` names.
   do: Check that your context is the management cluster, and correct the cluster's entry.

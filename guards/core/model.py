@@ -300,6 +300,7 @@ class Pool:
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     spec_changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown."""
+    is_applied_by_argo_cd: bool = field(default=False, compare=False)  # only for a MachineDeployment; for advice
     pending_template_fingerprint: str = ""
     """What `template_fingerprint` becomes with the version of the pending upgrade. Empty if none is pending."""
     spec_parts: Mapping[str, str] = field(default_factory=dict, compare=False)

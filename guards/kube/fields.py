@@ -194,6 +194,14 @@ def _owns_spec(manager: Object) -> bool:
     return not get_str(manager, "subresource") and "f:spec" in get_dict(manager, "fieldsV1")
 
 
+def is_applied_by_argo_cd(obj: Object) -> bool:
+    """Return whether Argo CD tracks the object, or has written to it."""
+    managers = (get_str(manager, "manager") for manager in get_list(obj, "metadata", "managedFields"))
+    return bool(get_annotation(obj, "argocd.argoproj.io/tracking-id")) or any(
+        manager.startswith("argocd") for manager in managers
+    )
+
+
 def is_deleting(obj: Object) -> bool:
     return get_time(obj, "metadata", "deletionTimestamp") is not None
 

@@ -377,7 +377,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="backstop",
-        requirement="recommended: `backstop` is set, and its CronWorkflow is scheduled",
+        requirement="recommended: `backstop` is not false, and its CronWorkflow is scheduled",
         inspect_command=f"kubectl get {CRON_WORKFLOWS} -A",
         evaluate=unattended.check_backstop,
     ),

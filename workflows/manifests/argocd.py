@@ -7,14 +7,12 @@ from collections.abc import Iterable, Mapping
 
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE, Kind
 from guards.shared.durations import format_duration
+from guards.shared.messages.cli_hints import argo_cd_patch_command
 from guards.shared.windows import DAYS, Window, parse_window
 from workflows.manifests.metadata import Manifest
 
 ARGO_CD_CONFIG_MAP = "argocd-cm"
-PATCH_COMMAND = (
-    f"kubectl -n argocd patch configmap {ARGO_CD_CONFIG_MAP} "
-    "--patch-file overlay/management/argo-cd/argocd-cm-health.yaml"
-)
+PATCH_COMMAND = argo_cd_patch_command()
 BLOCKING_STATES = ("Progressing", "Suspended", "Degraded")
 
 MACHINE_DEPLOYMENT_HEALTH = """\

@@ -43,6 +43,7 @@ from guards.core.request_record import (
     are_specs_unchanged,
     with_notification,
 )
+from guards.core.requests.blocked_sync import with_blocked_sync_advice
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX, find_workload_problems, stop_topic, workloads_cause
@@ -251,7 +252,7 @@ def waiting_work_notice(
         next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
     finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
     causes = (*problems, *_refusal_causes(next_run))
-    findings = (finding, *next_run.findings)
+    findings = (with_blocked_sync_advice(poll, finding) if is_new_change else finding, *next_run.findings)
     if is_stopped and problems:  # ending the stop must not pass for the remedy of a machine
         findings = tuple(map(without_ordinary_run, findings))
     findings = findings_with_start(poll, predict_start(poll, record, lease_state), findings)

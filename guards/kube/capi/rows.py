@@ -32,6 +32,7 @@ from guards.kube.fields import (
     get_replicas,
     get_str,
     get_time,
+    is_applied_by_argo_cd,
     is_deleting,
     require_str,
     spec_changed_at,
@@ -74,6 +75,7 @@ class ParsedPool:
     has_readiness_gates: bool = False  # only for a MachineDeployment
     deletion_order: str = ""
     skipped_preflight_checks: tuple[str, ...] = ()  # only for a MachineDeployment: what Cluster API skips
+    is_applied_by_argo_cd: bool = False  # only for a MachineDeployment
     blocked_reason: str = ""  # why the controller says that it cannot create or remove the next Machine
     topology_name: str = ""  # only for a MachineDeployment: its entry in the Cluster's topology
     control_plane_state: ControlPlaneState = _NO_STATE  # only for a control plane, as parsed by its adapter
@@ -92,6 +94,7 @@ def parse_deployment(deployment: Object, version: str) -> ParsedPool:
         deletion_order=get_str(deployment, *_deletion_order_path(version)),
         skipped_preflight_checks=parse_skipped_checks(deployment),
         topology_name=topology_name(deployment),
+        is_applied_by_argo_cd=is_applied_by_argo_cd(deployment),
         blocked_reason=scaling_blocked_reason(deployment, version),
     )
 

@@ -35,6 +35,12 @@ def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
     return " ".join(word for word in words if word)
 
 
+def argo_cd_patch_command(namespace: str = "argocd") -> str:
+    """Return the command that adds the exported health checks to Argo CD, so that it does not wait for held workers."""
+    patch = "overlay/management/argo-cd/argocd-cm-health.yaml"
+    return f"kubectl -n {namespace} patch configmap argocd-cm --patch-file {patch}"
+
+
 def pool_resource_name(kind: str) -> str:
     """Return the full name of a pool's kind, which is MachineDeployment or a control plane."""
     if kind == "MachineDeployment":

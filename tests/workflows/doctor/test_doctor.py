@@ -241,7 +241,7 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
         "health-override",
         lambda cluster: cluster.remove("ConfigMap", "argocd-cm"),
         "another cluster",
-        "kubectl get configmaps",
+        "kubectl -n argocd patch configmap argocd-cm",
     ),
     "edited": ("template", edited, "differs from what export writes: spec.priority", "export --diff"),
     "no run yet": ("image", own_image, "quay.io/me/guards:1", "drill --cluster homelab"),
