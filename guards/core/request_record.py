@@ -146,6 +146,8 @@ class RequestRecord:
     """When the backstop first saw work without a run."""
     notified_at_by_topic: Annotated[Mapping[str, datetime], stored_as("notified")] = field(default_factory=dict)
     """When each topic was last delivered to the receiver."""
+    baseline_at: datetime | None = None
+    """The time before which no change gets an automatic run (`requests.baseline`). The backstop sets it."""
 
 
 def control_plane_of(snapshot: Snapshot) -> Pool | None:

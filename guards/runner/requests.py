@@ -30,7 +30,12 @@ from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.backstop import classify_deliberate_end, classify_ending, read_submission
+from guards.kube.argo.backstop import (
+    classify_deliberate_end,
+    classify_ending,
+    read_backstop_creation_time,
+    read_submission,
+)
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
@@ -61,12 +66,15 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
     submitter_created_at = None
     if submission.origin is Origin.OWN_WORKFLOW:
         submitter_created_at = _read_submitter_creation_time(cluster, parameters, workflow)
+    backstop_created_at = None
+    if submission.origin is Origin.TRIGGER:
+        backstop_created_at = read_backstop_creation_time(cluster, parameters.workflow_namespace)
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
         record = with_missed_ending(cluster, parameters, record, last_run)
-        result = decline_unrequested_run(poll, record, submission, last_run)
+        result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
         result = result or refuse_run_of_older_workflow(poll, record, submission, submitter_created_at)
         if result:
             return record_declined_run(poll, record, submission)

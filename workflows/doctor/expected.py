@@ -272,9 +272,10 @@ def _cluster_api_requests(site: Site) -> Iterator[ListRequest]:
     for namespace in site.namespaces:
         yield ListRequest(MACHINE, namespace)
 
-    # An override of the gate can name a MachineSet.
+    # An override of the gate can name a MachineSet, and Argo CD must not wait for held workers.
     for namespace in _namespaces_of(site.enforced):
         yield ListRequest(MACHINE_SET, namespace)
+        yield ListRequest(MACHINE_DEPLOYMENT, namespace)
 
     # Each exempt pool must exist.
     with_exempt_pools = [cluster for cluster in site.clusters if cluster.exempt.machine_deployments]
@@ -284,7 +285,6 @@ def _cluster_api_requests(site: Site) -> Iterator[ListRequest]:
     # No autoscaler or MachineHealthCheck should act on a pool that `protect: strict` holds.
     with_held_pools = [cluster for cluster in site.enforced if strict.held_pools(site, cluster)]
     for namespace in _namespaces_of(with_held_pools):
-        yield ListRequest(MACHINE_DEPLOYMENT, namespace)
         yield ListRequest(MACHINE_HEALTH_CHECK, namespace)
 
 

@@ -40,6 +40,7 @@ from guards.core.request_record import (
     with_generation,
     with_request,
 )
+from guards.core.requests.baseline import is_before, with_baseline
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
@@ -53,7 +54,11 @@ from guards.shared.naming import RUN_RETENTION
 
 
 def decline_unrequested_run(
-    poll: Poll, record: RequestRecord, run: Submission, last_run: LastRun | None
+    poll: Poll,
+    record: RequestRecord,
+    run: Submission,
+    last_run: LastRun | None,
+    backstop_created_at: datetime | None = None,
 ) -> Result | None:
     """Return the result of a run that must not begin, or None. `last_run` is the result that the Lease keeps."""
     if is_request_of_run(record, run.uid):
@@ -65,6 +70,7 @@ def decline_unrequested_run(
     if run.origin is not Origin.TRIGGER or control_plane is None:
         return None
 
+    record = with_baseline(record, poll.snapshot, backstop_created_at)
     return _decline_triggered_run(poll, control_plane, record, run, last_run)
 
 
@@ -133,6 +139,8 @@ def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecor
     # another of the same name. After RUN_RETENTION the Workflow is deleted, and that protection ends.
     if control_plane.spec_changed_at and run.created_at - control_plane.spec_changed_at >= RUN_RETENTION:
         return f"{control_plane} has not changed for {RUN_RETENTION.days} days"
+    if is_before(control_plane.spec_changed_at, record.baseline_at):
+        return f"{control_plane} has not changed since the gate or the backstop was installed"
     if known_generation(record, poll.snapshot):
         return ""  # the record knows this control plane, so it would have revealed a repeat
 

@@ -6,7 +6,8 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
   only for the specs that it was started for.
 - With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
 
-The backstop never continues a stopped pool, a failure or a repair run. Each of its executions is called a "pass".
+The backstop never continues a stopped pool, a failure, a repair run or a run from before the `baseline`. Each of its
+executions is called a "pass".
 
 The `RequestRecord` keeps the last run's request (who started it, with which arguments, for which specs) and its ending.
 `request.scope` is what that run covered. `request.requested_scope` is what a person or the trigger first asked for.
@@ -35,6 +36,7 @@ from guards.core.request_record import (
     with_generation,
     with_request,
 )
+from guards.core.requests.baseline import predates_baseline
 from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
@@ -79,7 +81,7 @@ def arguments_of_next_run(
         return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
     if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
-    if is_all_work_stopped(poll, record):
+    if is_all_work_stopped(poll, record) or predates_baseline(record):
         return None
     if request and not _allows_another_run(request, record, snapshot, lease_state):
         return None

@@ -2,14 +2,15 @@
 
 Finished Workflows are kept for seven days (`RUN_RETENTION`). If a more recent change has no Workflow, its trigger was
 missed. Older changes are left to an operator, for two reasons. Their Workflow may have run and been deleted since. And
-a new run might also roll out a later commit that changed only workers.
+a new run might also roll out a later commit that changed only workers. So is a change from before the `baseline`.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 
 from guards.core.request_record import RequestRecord
+from guards.core.requests.baseline import is_before
 from guards.shared.naming import CLUSTER_LABEL, RUN_RETENTION, triggered_workflow_name
 
 
@@ -35,6 +36,7 @@ class ControlPlaneGeneration:
     spec_changed_at: datetime | None  # None if the API server does not record it
     kind: str = "TalosControlPlane"
     uses_cluster_name_label: bool = True  # False if this kind identifies its Cluster by an owner reference
+    rolling_out_since: datetime | None = None  # None unless its conditions report outdated machines
 
     @property
     def workflow_name(self) -> str:
@@ -55,6 +57,29 @@ class StartDecision:
 
     need: RunNeed
     reason: str  # follows the control plane's name, such as "is being deleted"
+
+
+def change_before_baseline(
+    generation: ControlPlaneGeneration, record: RequestRecord, backstop_created_at: datetime | None
+) -> datetime | None:
+    """Return the time of this generation's change if it is before the baseline, or else None.
+
+    A new label moves `spec_changed_at`. So in the backstop's first pass, a rollout that was already waiting counts too.
+    From then on, the record tells a new generation from that one.
+    """
+    baseline = max(filter(None, (record.baseline_at, backstop_created_at)), default=None)
+    is_first_pass = record.baseline_at != baseline
+    times = (generation.spec_changed_at, generation.rolling_out_since if is_first_pass else None)
+    return next((time for time in times if is_before(time, baseline)), None)
+
+
+def leave_to_a_person(record: RequestRecord, generation: ControlPlaneGeneration, since: datetime) -> RequestRecord:
+    """Mark the generation as handled, so that it gets no automatic run even if its timestamp moves."""
+    if generation.is_recorded_in(record):
+        return record
+    return replace(
+        record, control_plane_uid=generation.uid, handled_generation=generation.generation, waiting_since=since
+    )
 
 
 def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:

@@ -43,6 +43,7 @@ from guards.core.request_record import (
     are_specs_unchanged,
     with_notification,
 )
+from guards.core.requests.baseline import is_before
 from guards.core.requests.blocked_sync import with_blocked_sync_advice
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.next_start import predict_start
@@ -290,6 +291,8 @@ def _refusal_causes(next_run: _NextRun) -> list[str]:
 
 def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
     """Return whether the change is so recent that the trigger or a person may still start a run for it."""
+    if is_before(record.waiting_since, record.baseline_at):
+        return False
     snapshot = poll.snapshot
     waiting_since = record.waiting_since or snapshot.server_time
     waiting_time = snapshot.server_time - waiting_since

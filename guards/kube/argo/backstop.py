@@ -20,14 +20,14 @@ from guards.core.requests.notices import UnfinishedRun
 from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.verdict import Decision, Result
 from guards.exits import RETRIED_EXIT_CODES, Exit
-from guards.kube.access import WORKFLOW
+from guards.kube.access import CRON_WORKFLOW, WORKFLOW
 from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.nodes import FAILED_PHASES, list_executions, nodes_by_id, sort_by_start_time
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
 from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.suspensions import find_requested_approval
 from guards.kube.argo.synchronization import in_queue_since
-from guards.kube.errors import Malformed
+from guards.kube.errors import Malformed, NotFound, NotServed
 from guards.kube.fields import (
     creation_time,
     get_annotation,
@@ -41,6 +41,7 @@ from guards.kube.fields import (
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import PER_RUN_PARAMETERS, USER_PARAMETER_SPECS
 from guards.shared.naming import (
+    BACKSTOP_NAME,
     BACKSTOP_SUBMITTER,
     ENTRYPOINT,
     KEY_PREFIX,
@@ -213,6 +214,14 @@ def _has_other_steps(workflow: Object) -> bool:
     if get_str(workflow, "spec", "entrypoint") not in ("", ENTRYPOINT):
         return True
     return get_str(workflow, "spec", "workflowTemplateRef", "name") not in ("", WORKFLOW_TEMPLATE)
+
+
+def read_backstop_creation_time(cluster: ManagementCluster, namespace: str) -> datetime | None:
+    """Return when the backstop's CronWorkflow was created, or None if there is none. Raises KubeError."""
+    try:
+        return creation_time(cluster.get(CRON_WORKFLOW, namespace, BACKSTOP_NAME))
+    except (NotFound, NotServed):
+        return None
 
 
 def list_unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:

@@ -87,6 +87,16 @@ def _parse_condition(entry: Object) -> Condition:
     )
 
 
+def rolling_out_since(control_plane: Object) -> datetime | None:
+    """Return since when a control plane of any kind has reported outdated machines, or None if it reports none."""
+    for path in CONDITIONS_PATH.values():
+        for condition_type, status in (("RollingOut", Ready.TRUE), ("MachinesSpecUpToDate", Ready.FALSE)):
+            condition = get_condition(control_plane, path, condition_type)
+            if condition.status is status:
+                return condition.last_transition_at
+    return None
+
+
 def describe_condition(condition_type: str, reported: Condition, limit: int = MAX_CAUSE_CHARS) -> str:
     """Return `reason: message` of a Machine's condition."""
     if condition_type in BOOTSTRAP_CONDITIONS:

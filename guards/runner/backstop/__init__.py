@@ -8,12 +8,15 @@ An error fails the step and withholds the ping, but the pass still visits the ot
 
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.kube.argo.backstop import read_backstop_creation_time
+from guards.kube.errors import KubeError
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.runner.backstop.clusters import BackstopServices, ClusterPass
 from guards.runner.backstop.lost_events import LostEventCheck
-from guards.runner.backstop.reports import BackstopReport
-from guards.subcommand_parameters import MAY_PING_OUTPUT, BackstopParameters
+from guards.runner.backstop.reports import BackstopReport, error_report
+from guards.shared.naming import BACKSTOP_NAME
+from guards.subcommand_parameters import MAY_PING_OUTPUT, BackstopParameters, BackstopStarts
 
 __all__ = ["BackstopServices", "run_backstop"]
 
@@ -27,9 +30,17 @@ def run_backstop(
 ) -> Result:
     """Make one pass. If anything fails, the result has the exit code of the first failure."""
     services = services or BackstopServices()
-    lost_events = LostEventCheck(cluster, clock, parameters)
-    cluster_pass = ClusterPass(cluster, clock, parameters, services)
     reports = []
+    created_at = None
+    if parameters.starts is not BackstopStarts.NOTHING:
+        try:
+            created_at = read_backstop_creation_time(cluster, parameters.workflow_namespace)
+        except KubeError as error:  # without the baseline, any change may be one that somebody is holding back
+            reports.append(error_report(f"CronWorkflow {BACKSTOP_NAME} is unreadable, so no run is started", error))
+            parameters = parameters.model_copy(update={"starts": BackstopStarts.NOTHING})
+
+    lost_events = LostEventCheck(cluster, clock, parameters, created_at)
+    cluster_pass = ClusterPass(cluster, clock, parameters, services, created_at)
     # The lost events come first, so that their Clusters have a run when they are compared.
     for stage in (lost_events.start_missed_runs(), cluster_pass.visit_all()):
         for report in stage:

@@ -12,6 +12,7 @@ Each delivery is recorded in the Cluster's Lease, so that the step does not repe
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from guards.core.checkpoint import with_history
 from guards.core.explain.stopped_pools import with_stop_warnings
@@ -21,6 +22,7 @@ from guards.core.observations import Stop, WorkflowState
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.requests import notices
+from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
 from guards.core.requests.stop_notices import due_comparisons
@@ -69,19 +71,24 @@ class ClusterPass:
     """One visit to every Cluster. Only one Cluster's objects are in memory at a time."""
 
     def __init__(
-        self, api: ManagementCluster, clock: Clock, backstop: BackstopParameters, services: BackstopServices
+        self,
+        api: ManagementCluster,
+        clock: Clock,
+        backstop: BackstopParameters,
+        services: BackstopServices,
+        backstop_created_at: datetime | None,
     ) -> None:
         self.api = api
         self.clock = clock
         self.backstop = backstop
         self.services = services
+        self.backstop_created_at = backstop_created_at
         self._receiver_errors: dict[str, str] = {}  # of the receivers that have failed in this pass, by their Secret
         self._health_checks: dict[str, list[ParsedHealthCheck]] = {}  # a cache that the Clusters share
 
     def visit_all(self) -> Iterator[BackstopReport]:
         """Visit each Cluster, and yield the lines for the log. An error in one does not stop the others."""
-        # The WorkflowTemplate of an earlier release passes no Clusters, and its service account may not read any.
-        if not self.backstop.clusters:
+        if not self.backstop.clusters:  # the step only pings
             return
         namespace = self.backstop.workflow_namespace
         try:
@@ -127,9 +134,11 @@ class ClusterPass:
         poll = build_first_poll(snapshot, lease_state, parameters, record.stop)
         has_unfinished_request = record.request is not None and record.run_ending is None
         if runs or has_unfinished_request:
+            # A change that comes during this run must not pass for one that was waiting at the first pass.
+            self._store_baseline(parameters, stored_record, snapshot)
             yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
-            record = record_backstop_pass(poll, record)
+            record = record_backstop_pass(poll, with_baseline(record, snapshot, self.backstop_created_at))
             # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
             if self._replace_record(parameters, stored_record, record):
                 may_start = name not in self.backstop.skip_clusters and not holder
@@ -141,6 +150,11 @@ class ClusterPass:
             worded = replace(finding, remedies=with_stop_warnings(poll, finding.remedies))
             notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(worded,))
             yield self._send_if_due(poll, record, notice)
+
+    def _store_baseline(self, parameters: Parameters, record: RequestRecord, snapshot: Snapshot) -> None:
+        updated = with_baseline(record, snapshot, self.backstop_created_at)
+        if updated != record:
+            self._replace_record(parameters, record, updated)
 
     def _notify_if_stalled(
         self, poll: Poll, record: RequestRecord, runs: list[UnfinishedRun], lease_state: LeaseState

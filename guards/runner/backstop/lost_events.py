@@ -7,17 +7,28 @@ it twice.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
 
-from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, StartDecision, decide_start
+from guards.core.request_record import RequestRecord
+from guards.core.requests.lost_events import (
+    ControlPlaneGeneration,
+    RunNeed,
+    StartDecision,
+    change_before_baseline,
+    decide_start,
+    leave_to_a_person,
+)
 from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
 from guards.kube.argo.triggered import build_triggered_run
+from guards.kube.capi.conditions import rolling_out_since
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
 from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.lease.requests import read_request_record
+from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
@@ -33,6 +44,7 @@ class LostEventCheck:
     api: ManagementCluster
     clock: Clock
     parameters: BackstopParameters
+    backstop_created_at: datetime | None
 
     def start_missed_runs(self) -> Iterator[BackstopReport]:
         if self.parameters.starts is BackstopStarts.NOTHING or self.parameters.control_planes == (NO_CONTROL_PLANES,):
@@ -82,14 +94,22 @@ class LostEventCheck:
         return decide_start(generation, has_run=False, now=self.clock.now()).need is RunNeed.START
 
     def _check_control_plane(self, generation: ControlPlaneGeneration) -> BackstopReport:
-        """Start the run for this generation, unless it exists, is already recorded, or triggers are disabled."""
+        """Start the run for this generation, unless it exists, is recorded or too old, or triggers are disabled."""
         name = f"{generation.namespace}/{generation.cluster_name}"
         if name in self.parameters.skip_clusters:
             return BackstopReport(f"{generation} has `trigger: false`")
+        is_listed = name in self.parameters.clusters  # otherwise this step may not read its Lease
         try:
-            if name in self.parameters.clusters and self._is_recorded(generation):
+            record = read_request_record(self.api, _lease_parameters(generation)) if is_listed else RequestRecord()
+            if generation.is_recorded_in(record):
                 return BackstopReport(f"{generation} needs no further run")
             run_exists = self._run_exists(self.parameters.workflow_namespace, generation.workflow_name)
+            changed_at = change_before_baseline(generation, record, self.backstop_created_at)
+            if changed_at and not run_exists:
+                if is_listed:
+                    leave = partial(leave_to_a_person, generation=generation, since=changed_at)
+                    update_request_record(self.api, _lease_parameters(generation), leave)
+                return BackstopReport(f"{generation} is older than the backstop or the gate, so it starts no run")
             decision = decide_start(generation, run_exists, self.clock.now())
             return self._act_on_decision(generation, decision)
         except (KubeError, UnreadableLease) as error:
@@ -123,11 +143,9 @@ class LostEventCheck:
             return False
         return True
 
-    def _is_recorded(self, generation: ControlPlaneGeneration) -> bool:
-        """Return whether the request record in the Cluster's Lease already covers this generation."""
-        run_parameters = Parameters(cluster_name=generation.cluster_name, cluster_namespace=generation.namespace)
-        record = read_request_record(self.api, run_parameters)
-        return generation.is_recorded_in(record)
+
+def _lease_parameters(generation: ControlPlaneGeneration) -> Parameters:
+    return Parameters(cluster_name=generation.cluster_name, cluster_namespace=generation.namespace)
 
 
 def read_generation(control_plane: Object) -> ControlPlaneGeneration | Malformed:
@@ -148,6 +166,7 @@ def read_generation(control_plane: Object) -> ControlPlaneGeneration | Malformed
             spec_changed_at=spec_changed_at(control_plane),
             kind=kind,
             uses_cluster_name_label=uses_label,
+            rolling_out_since=rolling_out_since(control_plane),
         )
     except Malformed as error:
         return error

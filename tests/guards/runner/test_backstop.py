@@ -143,6 +143,46 @@ def test_resync_creates_a_workflow_for_a_control_plane_generation_that_has_had_n
     ]
 
 
+CRON = "/apis/argoproj.io/v1alpha1/namespaces/argo/cronworkflows/capi-rollout-backstop"
+
+
+def rolling_out(since: str, up_to_date: str = "False") -> dict[str, Any]:
+    return {"conditions": [{"type": "MachinesSpecUpToDate", "status": up_to_date, "lastTransitionTime": since}]}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("created_at", "reported", "is_started"),
+    [
+        ("2998-12-31T23:59:59Z", {}, True),
+        ("2999-01-01T00:00:01Z", {}, False),
+        ("2998-12-31T23:59:59Z", rolling_out(YOUNG), True),
+        ("2998-12-31T23:59:59Z", rolling_out(OLD), False),
+        ("2998-12-31T23:59:59Z", rolling_out(OLD, up_to_date="True"), True),
+    ],
+)
+def test_only_a_change_after_the_cron_workflow_gets_a_run(
+    api: FakeApi, poll: Resync, created_at: str, reported: dict[str, Any], is_started: bool
+) -> None:
+    cron = {"apiVersion": "argoproj.io/v1alpha1", "kind": "CronWorkflow"}
+    metadata = {"name": "capi-rollout-backstop", "namespace": "argo", "creationTimestamp": created_at}
+    api.replies["GET", CRON] = (200, cron | {"metadata": metadata})
+    serve(api, control_plane("cp") | {"status": reported})
+    accept(api, "capi-cp-2b1c5f0e-g7")
+
+    assert poll().exit is Exit.DONE
+    assert bool(api.posts()) is is_started
+
+
+@pytest.mark.thorough
+def test_pass_fails_and_starts_nothing_if_it_may_not_read_the_cron_workflow(api: FakeApi, poll: Resync) -> None:
+    api.replies["GET", CRON] = status(403, "forbidden")
+    serve(api, control_plane("cp"))
+    accept(api, "capi-cp-2b1c5f0e-g7")
+
+    assert (poll().exit, api.posts()) == (Exit.FORBIDDEN, [])
+
+
 def test_backstop_starts_no_run_if_the_control_plane_generation_already_has_one(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     api.replies["GET", f"{WORKFLOWS}/capi-cp-2b1c5f0e-g7"] = (200, workflow("capi-cp-2b1c5f0e-g7"))

@@ -272,6 +272,18 @@ def test_doctor_reports_each_installation_problem_with_a_suggested_command(
 
 
 @pytest.mark.thorough
+def test_doctor_names_the_health_patch_for_an_argo_cd_in_another_cluster(doctor: Run, cluster: Installation) -> None:
+    cluster.remove("ConfigMap", "argocd-cm")
+    pool, *_ = cluster.simulation.records_of_kind("MachineDeployment")
+    pool.annotations["argocd.argoproj.io/tracking-id"] = "homelab"
+
+    (row,) = (row for row in json.loads(doctor("-o", "json").stdout)["checks"] if row["check"] == "health-override")
+
+    assert pool.name in row["seen"]
+    assert "patch configmap argocd-cm" in row["next"]
+
+
+@pytest.mark.thorough
 def test_doctor_reports_missing_cluster_and_missing_talos_credential(doctor: Run, folder: Path) -> None:
     """The config file names a Cluster that does not exist and that has no Talos credential."""
     site = folder / "rollout.yaml"

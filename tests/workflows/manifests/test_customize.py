@@ -243,6 +243,22 @@ def test_hooks_storage_steps_and_the_fleet_limit_are_protected_too(change: str) 
     assert "Error" not in refusal(), "the function itself must not fail"
 
 
+@pytest.mark.parametrize(
+    ("days", "keys", "is_refused"), [(1, {}, True), (30, {}, False), (1, {"backstop": False}, False)]
+)
+def test_runs_must_be_kept_for_a_backstop_that_starts_runs(days: int, keys: dict[str, bool], is_refused: bool) -> None:
+    seconds = days * 86_400
+    fields = ", ".join(f"seconds_after_{phase}={seconds}" for phase in ("completion", "success", "failure"))
+    configure(f"t.ttl_strategy = m.TTLStrategy({fields})")
+    config = {key: value for key, value in yaml.safe_load(SITE.read_text()).items() if key != "backstop"}
+    SITE.write_text(yaml.safe_dump(config | keys))
+
+    if is_refused:
+        assert "backstop: false" in refusal()
+    else:
+        assert set(workflow_template(SITE)["spec"]["ttlStrategy"].values()) == {seconds}
+
+
 def test_refusal_names_the_step_and_leaves_an_earlier_export_as_it_is(run: Run) -> None:
     export(SITE, ".")
     before = files()

@@ -55,7 +55,8 @@ def next_run(state, record, starts="all", **lease_state):
 @pytest.mark.parametrize("case", CASES)
 def test_the_scope_of_the_next_run_by_default_and_with_all(case):
     state, record, *expected = CASES[case]
-    assert [(next_run(state, record, starts) or {}).get("scope") for starts in BackstopStarts] == [None, *expected]
+    scopes = [(next_run(state, record, starts) or {}).get("scope") for starts in BackstopStarts]
+    assert scopes == [None, None, *expected]
 
 
 def test_only_an_unfinished_run_passes_on_its_limits():
