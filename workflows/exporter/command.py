@@ -49,7 +49,8 @@ def export(  # noqa: PLR0913 - a parameter is a flag
 ) -> None:
     """Generate the kustomize overlay (WorkflowTemplate, trigger, RBAC, pools) from the config file.
 
-    Files that you wrote are never overwritten. If your kustomization needs changes, they are printed.
+    Files that you wrote and pools that you edited are never overwritten. Changes that your kustomization needs are
+    printed.
     Talos patches are validated offline with talosctl, if it is on PATH.
     The files of `python` hooks and of `customize` are imported, and so executed, also with --check and --diff.
     """

@@ -96,6 +96,8 @@ def read_normalized(path: Path) -> str | None:
     if raw_text is None:
         return None
     text = normalize_text(raw_text)
+    if text.startswith(f"---\n{GENERATED_HEADER}"):  # a formatter has marked the start of the document
+        return text.removeprefix("---\n")
     if text.startswith(LEGACY_GENERATED_HEADER):
         return GENERATED_HEADER + text.removeprefix(LEGACY_GENERATED_HEADER)
     return text

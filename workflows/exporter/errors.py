@@ -1,6 +1,8 @@
 """The errors with which `export` refuses to write a file, or fails to."""
 
 import os
+import shlex
+from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePath, PurePosixPath
 
 from workflows.exporter.overlay import BUNDLE_FOLDER, FULLY_GENERATED_FOLDERS, KUSTOMIZATION_FILE
@@ -17,6 +19,22 @@ class HandWritten(Exception):
             f"Move it (git mv {path} {path.with_suffix('.mine.yaml')}){_advice_for_keeping(path)}; then export again."
         )
         self.path = path
+
+
+class EditedPool(HandWritten):
+    """Raised if `capi-rollout export` would undo a hand edit of a generated pool. No file has been written."""
+
+    def __init__(self, root: Path, edits: Mapping[PurePosixPath, Sequence[str]]) -> None:
+        self.path = next(iter(edits))
+        lines = [f"  {path}: {edit}" for path, descriptions in edits.items() for edit in descriptions]
+        files = shlex.join(str(root / path) for path in edits)
+        cause = "A generated pool was edited by hand, and undoing that can replace machines. Nothing was written."
+        keep = (
+            "To keep the edit, make the config file say the same, and export that before any other change. If no key "
+            f"sets the field, move the edit under `patches` in {self.path.with_name(KUSTOMIZATION_FILE)}."
+        )
+        drop = f"To drop the edit, undo it; or run `rm {files}`, and export again without --only."
+        Exception.__init__(self, "\n".join([cause, *lines, keep, drop]))
 
 
 class Unreadable(Exception):

@@ -1,7 +1,7 @@
 """Write the exported files, or compare them with those on disk.
 
-Files without the generated header are not overwritten. For a kustomization that the user maintains, report which
-entries must be added and which entries name missing files.
+Files without the generated header are not overwritten, and nor are pools that were edited by hand. For a kustomization
+that the user maintains, report which entries must be added and which entries name missing files.
 
 The *overlay* is the folder `overlay/`, which receives the manifests. The optional *bundle* is a kustomization in it
 that installs the orchestrator with one `kubectl apply -k`. `export_to` works in four steps, so that a conflict is found
@@ -36,6 +36,7 @@ from workflows.exporter.disk import (
     require_generated_bundle,
     write_changes,
 )
+from workflows.exporter.edited_pools import protect_edited_pools
 from workflows.exporter.errors import HandWritten, OtherImage, Unreadable, Unwritable
 from workflows.exporter.gate_notes import collect_gate_notes
 from workflows.exporter.hand_written import (
@@ -58,7 +59,7 @@ from workflows.exporter.overlay import (
 )
 from workflows.exporter.patch_checks import check_patches
 from workflows.exporter.placeholder_notes import hook_image_warnings, step_image_warning
-from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
+from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool, select_files_of_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
 from workflows.exporter.replacement_notes import replacement_warnings
 from workflows.manifests.metadata import Manifest
@@ -113,7 +114,7 @@ def export(
 
     Raises:
         SiteError: A pool, check or hook is invalid, an object is too large, or `only` is no pool. Nothing was written.
-        HandWritten: A file to write exists and was not generated. Nothing was written.
+        HandWritten: A file to write was not generated, or has a pool that was edited by hand. Nothing was written.
         Unreadable: An existing file cannot be read or parsed. Nothing was written.
         OtherImage: Your kustomization pins a different image, and `image` is false. Nothing was written.
         Unwritable: A file cannot be written. The files before it were written.
@@ -147,6 +148,7 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     changes = plan_updates(root, text_by_path)
     changes += plan_deletions(site, root, text_by_path)
     changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
+    protect_edited_pools(site, root, select_files_of_pool(changes, only) if only else changes)
     if only:
         changes = list(restrict_to_pool(changes, only))
     if is_cli:

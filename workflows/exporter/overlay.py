@@ -20,6 +20,7 @@ from pathlib import PurePosixPath
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows import template
+from workflows.exporter.checksums import Pools, format_checksums, group_by_pool
 from workflows.manifests import argocd, backstop, kustomize, monitoring, rbac, settings, sizes
 from workflows.manifests import cluster as pool_manifests
 from workflows.manifests.admission import health, objects
@@ -77,17 +78,24 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
     if site.bundle:
         bundle = kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
         files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [bundle]
-    return {path: _render_file(documents) for path, documents in files.items()}
+    return {path: _render_file(path, documents) for path, documents in files.items()}
 
 
-def _render_file(documents: list[Manifest]) -> str:
+def build_pool_files(site: Site) -> dict[PurePosixPath, Pools]:
+    """Return the objects of the files with pools, without the cost of building the other manifests."""
+    files = (file for cluster in site.clusters for file in _cluster_files(cluster, site.adapter_of(cluster)))
+    return {OVERLAY_ROOT / path: group_by_pool(documents) for path, documents in files}
+
+
+def _render_file(path: PurePosixPath, documents: list[Manifest]) -> str:
     texts = []
     for document in documents:
         if document.get("kind") == "WorkflowTemplate":
             texts.append(format_workflow_template(document))
         else:
             texts.append(yamls.dump(document))
-    return GENERATED_HEADER + "---\n".join(texts)
+    checksums = format_checksums(group_by_pool(documents)) if path.name in CLUSTER_FILES else ""
+    return GENERATED_HEADER + "---\n".join(texts) + checksums
 
 
 def required_kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:

@@ -7,13 +7,11 @@ import re
 from collections.abc import Iterable, Iterator
 
 from workflows.exporter.changes import Change
+from workflows.exporter.checksums import format_checksums, parse_pools, pool_name, without_checksums
 from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.site import Site
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER
-
-_CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
-"""The content hash at the end of a TalosConfigTemplate's name."""
 
 
 def exported_pool_names(site: Site) -> list[str]:
@@ -26,21 +24,23 @@ def exported_pool_names(site: Site) -> list[str]:
     return names
 
 
+def select_files_of_pool(changes: Iterable[Change], pool: str) -> list[Change]:
+    return [each for each in changes if each.path.name in CLUSTER_FILES and pool in parse_pools(each.new or "")]
+
+
 def restrict_to_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
     """Yield the file changes that export only `pool`.
 
     In each file, only that pool's YAML document is updated. The documents of the other pools stay as they are on disk.
     """
-    for change in changes:
-        if change.path.name not in CLUSTER_FILES or change.new is None:
-            continue
-        new_documents = _split_by_pool(change.new)
+    for change in select_files_of_pool(changes, pool):
+        new_documents = _split_by_pool(change.new or "")
         documents = _split_by_pool(change.old or GENERATED_HEADER)
-        if pool in new_documents:
-            documents[pool] = new_documents[pool]
+        documents[pool] = new_documents[pool]
 
         new_text = GENERATED_HEADER + "---\n".join(documents.values())
-        if documents and new_text != change.old:
+        new_text += format_checksums(parse_pools(new_text))
+        if new_text != change.old:
             yield Change(change.path, change.old, new_text)
 
 
@@ -57,13 +57,8 @@ def parse_pool_patches(text: str, pool: str) -> list[str] | None:
 
 def _split_by_pool(text: str) -> dict[str, str]:
     """Return the YAML documents of an exported file by the name of their pool, in file order."""
-    if text == GENERATED_HEADER:
-        return {}
     documents = {}
-    for document in re.split(r"^---\n", text.removeprefix(GENERATED_HEADER), flags=re.MULTILINE):
-        manifest = yamls.load(document)
-        name = manifest["metadata"]["name"]
-        if manifest["kind"] == "TalosConfigTemplate":
-            name = _CONTENT_HASH.sub("", name)
-        documents[name] = document
+    for document in re.split(r"^---\n", without_checksums(text).removeprefix(GENERATED_HEADER), flags=re.MULTILINE):
+        if manifest := yamls.load(document):
+            documents[pool_name(manifest)] = document
     return documents

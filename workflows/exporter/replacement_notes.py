@@ -1,7 +1,7 @@
 """The warnings that `export` and `install` print if a change to the exported pools costs machines.
 
-The files on disk stand for what is applied, so they are compared with the new ones, whoever has edited them. Other
-files play no part: `capi-rollout plan --git` judges a whole commit.
+The files on disk stand for what is applied, so they are compared with the new ones. Other files
+play no part: `capi-rollout plan --git` judges a whole commit.
 """
 
 import re
@@ -27,8 +27,8 @@ _MACHINE_SPEC = ("spec", "template", "spec")
 _IMAGE_LINE = re.compile(r"^ *image: *(\S+)", re.MULTILINE)
 _GATE_FIRST = "If a rollout is pending, install the gate first, or a machine goes at once"
 _ADVICE = (
-    "These warnings compare the config file with the files on disk. If you did not intend the change, or had edited a "
-    "generated file, correct the config file and export again."
+    "These warnings compare the config file with the files on disk. If you did not intend the change, correct the "
+    "config file and export again."
 )
 
 

@@ -364,6 +364,11 @@ def config_file_of(site: Site) -> Path | None:
     return None if is_changed_by_program(site) else site._as_loaded.path
 
 
+def loaded_file_of(site: Site) -> Path | None:
+    """Return the file from which this config was loaded, even if a program has changed it since."""
+    return site._as_loaded.path
+
+
 def as_exportable_site(site: Site | str | os.PathLike[str]) -> Site:
     """Return the Site like `as_site`, but raise SiteError if YAML has dropped the leading `!` of a check."""
     site = as_site(site)

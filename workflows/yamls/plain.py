@@ -78,3 +78,8 @@ class _Loader(SafeLoader):
 def load(text: str) -> Any:
     """Parse a single YAML document. Raises yaml.YAMLError with line and column."""
     return yaml.load(text, Loader=_Loader)  # noqa: S506 - a SafeLoader
+
+
+def load_all(text: str) -> list[Any]:
+    """Parse all YAML documents of a text. Raises yaml.YAMLError with line and column."""
+    return list(yaml.load_all(text, Loader=_Loader))

@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 from workflows import export
 from workflows.cli import app
 from workflows.exporter.changes import Change
+from workflows.exporter.checksums import format_checksums, parse_pools
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool
 from workflows.site import Site
 from workflows.yamls.header import GENERATED_HEADER
@@ -94,6 +95,7 @@ def test_pool_filter_updates_only_that_pools_document_in_a_file(
     old: str | None, new: str | None, pool: str, expected: str | None
 ) -> None:
     path = PurePosixPath("overlay/management/homelab/machine-deployment.yaml")
+    old, new, expected = (text and text + format_checksums(parse_pools(text)) for text in (old, new, expected))
 
     changes = list(restrict_to_pool([Change(path, old, new), Change(path.with_name("rbac.yaml"), OLD, NEW)], pool))
 

@@ -6,7 +6,6 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from workflows import export
 from workflows.cli import app
 from workflows.exporter.changes import Change
 from workflows.exporter.overlay import CLUSTER_FILES, render_overlay
@@ -104,14 +103,9 @@ def test_renamed_pool_is_reported_as_removed(tmp_path):
         ("  replicas: 4", "  replicas: 4  # a comment", []),
     ],
 )
-def test_edit_of_a_generated_file_is_reported_before_it_is_undone(tmp_path, old, edited, expected):
-    site = config(tmp_path)
-    export(site, tmp_path)
-    for path in pool_files(site):
-        (tmp_path / path).write_text((tmp_path / path).read_text().replace(old, edited))
-    checked = export(site, tmp_path, check=True)
-    assert checked.changes
-    assert [note for note in checked.notes if "this export" in note] == expected
+def test_each_difference_of_the_old_files_is_reported(tmp_path, old, edited, expected):
+    new = pool_files(config(tmp_path))
+    assert warnings({path: text.replace(old, edited) for path, text in new.items()}, new) == expected
 
 
 @pytest.mark.parametrize("text", ["<<<<<<< HEAD\nkind: [", "- a list", yaml.safe_dump({"spec": {"replicas": "many"}})])

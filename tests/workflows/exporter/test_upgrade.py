@@ -13,6 +13,7 @@ from typer.testing import CliRunner
 
 from workflows import Site, export
 from workflows.cli import app
+from workflows.exporter.checksums import without_checksums
 from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.exporter.patch_checks import BadPatches
 from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
@@ -30,7 +31,11 @@ def restored(folder: Path, case: str) -> dict[str, bytes]:
 
 
 def objects(folder: Path) -> dict[str, bytes]:
-    return {name: with_current_header((folder / LAB / name).read_bytes()) for name in CLUSTER_FILES}
+    return {name: content(folder / LAB / name) for name in CLUSTER_FILES}
+
+
+def content(path: Path) -> bytes:
+    return without_checksums(with_current_header(path.read_bytes()).decode()).encode()
 
 
 def with_current_header(data: bytes) -> bytes:
@@ -181,5 +186,6 @@ def test_export_treats_crlf_files_as_up_to_date_and_keeps_their_line_endings(mar
 
     deployment = tmp_path / LAB / "machine-deployment.yaml"
     kustomization = tmp_path / "overlay/management/argo-workflows/kustomization.yaml"
-    assert deployment.read_bytes() == with_current_header(before[deployment]).replace(b"replicas: 2", b"replicas: 5")
+    expected = with_current_header(before[deployment]).replace(b"replicas: 2", b"replicas: 5")
+    assert deployment.read_bytes().partition(b"# Checksum")[0] == expected.partition(b"# Checksum")[0]
     assert kustomization.read_bytes() == before[kustomization].replace(b'newTag: "1"', b'newTag: "2"')
