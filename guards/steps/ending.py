@@ -20,6 +20,7 @@ from guards.core.undone import (
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.kube.api.permissions import is_cluster_unlisted
 from guards.kube.argo import history
 from guards.kube.argo.run_result import wait_for_run_result
 from guards.kube.capi.events import emit_end_event
@@ -38,6 +39,11 @@ from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy, safe_remedy
 from guards.steps.environment import Environment
 
+NOTHING_HELD_MESSAGE = (
+    "nothing was held: Cluster {} is not in the exported rollout.yaml, so it has no gate; add it to `clusters`, and "
+    "repeat capi-rollout install"
+)
+
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
     """Run the final `report` step: derive the run's result from the Argo Workflow's status, and publish it.
@@ -48,6 +54,8 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     cluster = environment.cluster
     clock = environment.clock
     result = wait_for_run_result(cluster, clock, parameters)
+
+    result = result.noting(_describe_unlisted_cluster(environment, parameters, result))
 
     # A failed cleanup must not prevent the next one, so each returns its error message, or "" if it succeeded.
     problems = []
@@ -73,6 +81,14 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
 
     problems.append(_notify(environment, parameters, result, lease_state))
     return result.noting(*problems)  # appends the messages that are not empty
+
+
+def _describe_unlisted_cluster(environment: Environment, parameters: Parameters, result: Result) -> str:
+    """Return the note that no gate has held the machines of a Cluster that the config file does not list, or ""."""
+    with suppress(KubeError):  # the permissions only reveal it, and the run must still end
+        if result.exit is not Exit.USAGE and is_cluster_unlisted(environment.cluster, parameters):
+            return NOTHING_HELD_MESSAGE.format(f"{parameters.cluster_namespace}/{parameters.cluster_name}")
+    return ""
 
 
 def _notify(environment: Environment, parameters: Parameters, result: Result, lease_state: LeaseState | None) -> str:

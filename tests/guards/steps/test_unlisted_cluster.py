@@ -43,6 +43,17 @@ def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_c
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("fails", [False, True])
+def test_result_of_the_run_says_that_nothing_was_held(fails: bool) -> None:
+    cluster = Cluster("w", enforce=False)
+    if fails:
+        cluster.at(MINUTE, lambda: faults.cut_power(cluster, f"{WORKERS}-3"))
+    run = cluster.run(enforce="false")
+    assert bool(run.exit) is fails
+    assert "nothing was held" in run.sentence
+
+
+@pytest.mark.thorough
 def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     bench = Bench().roll()
     bench.simulation.at(MINUTE, lambda: faults.cut_power(bench.simulation, f"{WORKERS}-3"))
