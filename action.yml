@@ -6,8 +6,13 @@ inputs:
     description: Folder to verify, best the root of the repository. Replacements need kustomize or kubectl on PATH.
     default: "."
   since:
-    description: Commit that the change is compared with; it has to be fetched. By default the branch a pull request goes to.
-    default: ${{ github.base_ref && format('origin/{0}', github.base_ref) || '' }}
+    description: >-
+      Commit that the change is compared with; it has to be fetched. By default the branch a pull request goes to, the commit
+      before a push to the default branch, or else the merge base with the default branch.
+    default: >-
+      ${{ github.base_ref && format('origin/{0}', github.base_ref)
+      || github.ref_name == github.event.repository.default_branch && !github.event.created && !github.event.forced && github.event.before
+      || '' }}
   exclude:
     description: What to leave out, a pattern a line.
     default: ""

@@ -95,8 +95,8 @@ RULES = {
     "plaintext-secret": "no Secret is in git unencrypted",
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
-    "gate": "in enforce mode, the whole gate is applied, and can hold each supported pool that is not exempt",
-    "safeguard": "the config file loses no key such as `protect` or `storage` (compared with git; a warning)",
+    "gate": "the whole gate is synced with the pools, and can hold each supported pool that is not exempt",
+    "safeguard": "the config file loses neither `storage` nor `checks` (compared with git; a warning)",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
     "no-effect": "no machine is replaced for an edit to Talos' bootstrap manifests (compared with git; a warning)",
 }

@@ -24,11 +24,12 @@ from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.loading import load_tree
 from workflows.gitops.repository.commits import Commit
 from workflows.gitops.repository.config_files import redirect_to_config_file
+from workflows.gitops.repository.default_base import find_default_base
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import FilteredFiles, Worktree
 from workflows.gitops.repository.git import CommitUnavailable, Repository
 from workflows.gitops.repository.settings import SETTINGS_FILE, BadSettings, read_settings
-from workflows.gitops.rules import config_file
+from workflows.gitops.rules import config_file, synced_gate
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
 from workflows.gitops.tree import Tree
 
@@ -64,8 +65,7 @@ class VerifyReport:
 
     skipped_check_messages: tuple[str, ...] = ()
     """A line for each rule that lacked an input, such as the network or talosctl."""
-    unset_safeguard_messages: tuple[str, ...] = ()
-    """Lines about the safeguards that a config file does not mention."""
+    base_revision: str = ""  # the `--since` commit, or the default for it; empty if none was found
 
     def count_findings(self, level: Severity) -> int:
         return sum(1 for finding in self.findings if finding.severity is level)
@@ -73,7 +73,7 @@ class VerifyReport:
 
 @dataclass(frozen=True, slots=True)
 class VerifyOptions:
-    base_revision: str = "HEAD"  # the commit to compare with
+    base_revision: str | None = "HEAD"  # the commit to compare with; None lets `find_default_base` choose it
     exclude_patterns: tuple[str, ...] = ()
     selected_paths: frozenset[str] = frozenset()  # if empty, all files are reported on
     helm_path: str | None = None  # None if charts are not to be rendered
@@ -83,6 +83,7 @@ class VerifyOptions:
 class _Comparison:
     """The result of comparing the tree with the `--since` commit."""
 
+    base_revision: str
     findings: tuple[VerifyFinding, ...] = ()
     is_unchanged: bool = False
     error: str = ""
@@ -132,7 +133,7 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         omitted_finding_count=len(set(findings)) - len(set(selected_findings)),
         unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
         skipped_check_messages=tuple(summarize_unchecked(tree.skipped_check_findings)),
-        unset_safeguard_messages=tuple(config_file.describe_unset_safeguards(tree)),
+        base_revision=comparison.base_revision,
     )
 
 
@@ -154,6 +155,7 @@ def _tree_findings(tree: Tree) -> list[VerifyFinding]:
         findings += rule(tree)
     findings += config_file.check_config_loads(tree)
     findings += config_file.check_gate_is_applied(tree)
+    findings += synced_gate.check_gate_is_synced(tree)
     return findings
 
 
@@ -162,15 +164,19 @@ def _compare_with_commit(
 ) -> _Comparison:
     """Run the change rules. If git fails partway, return its error with the findings up to that point."""
     findings: list[VerifyFinding] = []
+    since = options.base_revision or ""
     try:
         # If `repository` is None, opening it fails again here, and the report then says why.
-        commit = Commit(repository or Repository(folder), options.base_revision)
+        repository = repository or Repository(folder)
+        if options.base_revision is None:
+            since = find_default_base(repository)
+        commit = Commit(repository, since)
         if not commit.changed_file_names and not commit.repository.list_untracked_files():
-            return _Comparison(is_unchanged=True)
-        findings += _change_findings(tree, commit, exclude_patterns, options)
+            return _Comparison(since, is_unchanged=True)
+        findings += _change_findings(tree, commit, exclude_patterns, replace(options, base_revision=since))
     except CommitUnavailable as error:
-        return _Comparison(tuple(findings), error=str(error), fetch_command=error.fetch_command)
-    return _Comparison(tuple(findings))
+        return _Comparison(since, tuple(findings), error=str(error), fetch_command=error.fetch_command)
+    return _Comparison(since, tuple(findings))
 
 
 def _change_findings(

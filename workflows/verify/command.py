@@ -22,14 +22,13 @@ if TYPE_CHECKING:
 
 EXAMPLES = """\b
 examples:
-  capi-rollout verify .                        the manifests and rollout.yaml
-  capi-rollout verify . --since origin/main    a branch, as one change
+  capi-rollout verify .                        the files, and the branch as one change
+  capi-rollout verify . --since HEAD           only uncommitted changes
   capi-rollout verify . --exclude samples      skip a folder
   capi-rollout verify a.yaml b.yaml            report only on these files
   capi-rollout verify . -o github              pull request annotations
   capi-rollout verify . -o sarif > verify.sarif
 """
-_DEFAULT_COMMIT = "HEAD"  # to compare the tree with
 
 
 @handle_command_errors
@@ -38,7 +37,8 @@ def verify(
         list[Path], typer.Argument(metavar="DIR|FILE...", help="One folder, or files under the current directory.")
     ],
     since: Annotated[
-        str | None, typer.Option(metavar="COMMIT", help="Check the changes since this commit. [default: HEAD]")
+        str | None,
+        typer.Option(metavar="COMMIT", help="Check the changes since this commit. [default: the merge base]"),
     ] = None,
     exclude: Annotated[
         list[str] | None, typer.Option(metavar="PATTERN", help="Skip matching files and folders. Repeatable.")
@@ -49,6 +49,7 @@ def verify(
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
 
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
+    Changes count from the merge base with the default branch; if there are none, the last commit is checked.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """
     from guards.shared.yaml_reading import YamlLimitExceeded
@@ -58,7 +59,7 @@ def verify(
     folder, selected_files = _folder_and_files(paths)
     try:
         options = VerifyOptions(
-            base_revision=_DEFAULT_COMMIT if since is None else since,
+            base_revision=since,
             exclude_patterns=tuple(exclude or ()),
             selected_paths=selected_files,
             helm_path=find_helm(helm),
@@ -112,20 +113,22 @@ def _print_and_exit(
     quoted_folder = shell.quote_path(folder)
     _require_files(report, quoted_folder, options)
 
-    # A failed comparison is an error only if the user has asked for one. Otherwise it is just a note.
-    fatal_comparison_error = report.comparison_error if is_since_given else ""
+    # Without git or a commit there is no change, which gets a note. A clone that only lacks the history is an error.
+    fatal_comparison_error = report.comparison_error if is_since_given or report.fetch_command else ""
     if text := render_report(report, output, fatal_comparison_error):
         typer.echo(with_invoked_name(text) if output is ReportFormat.TABLE else text)
 
-    notes = _comparison_notes(report, options.base_revision, is_since_given=is_since_given)
-    for note in (*notes, *report.skipped_check_messages, *report.unset_safeguard_messages):
+    notes = _comparison_notes(report, is_since_given=is_since_given)
+    for note in (*notes, *report.skipped_check_messages):
         print_message(shell.escape_unprintable(note))
     print_message(format_summary(report))
 
     if report.count_findings(Severity.ERROR):
         raise typer.Exit(Exit.REFUSED)
     if fatal_comparison_error:
-        message = f"--since {options.base_revision}: {fatal_comparison_error}, nothing was compared with it"
+        message = f"{fatal_comparison_error}, so no change was verified"
+        if is_since_given:
+            message = f"--since {options.base_revision}: {fatal_comparison_error}, nothing was compared with it"
         raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
     if not report.checked_object_count and not report.undeployed_object_count:
         raise _usage_error(
@@ -162,12 +165,13 @@ def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyO
         print_message(message)
 
 
-def _comparison_notes(report: "VerifyReport", base_revision: str, *, is_since_given: bool) -> list[str]:
-    """Return why no change was verified, if the comparison failed or found no difference."""
-    notes = []
+def _comparison_notes(report: "VerifyReport", *, is_since_given: bool) -> list[str]:
+    """Return why no change was verified, or else the commit that was chosen for the comparison."""
+    base = report.base_revision
+    hint = "" if is_since_given else "; --since names another commit"
     if report.comparison_error:
-        notes.append(f"changes since {base_revision} were not verified ({report.comparison_error})")
+        changes = f"changes since {base}" if base else "changes"
+        return [f"{changes} were not verified ({report.comparison_error})"]
     if report.is_unchanged:
-        hint = "" if is_since_given else "; --since names another commit"
-        notes.append(f"nothing differs from {base_revision}: there was no change to verify{hint}")
-    return notes
+        return [f"nothing differs from {base}: there was no change to verify{hint}"]
+    return [] if is_since_given else [f"verified the changes since {base}{hint}"]

@@ -98,7 +98,7 @@ def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.chdir(LAYOUTS["single"].written(tmp_path, "unlisted"))
     result = run(".")
     assert (result.exit_code, result.stdout[:1]) == (0, "⚠")
-    assert "changes since HEAD were not verified" in result.stderr
+    assert "changes were not verified" in result.stderr
     assert run(str(tmp_path)).exit_code == 0
 
 
@@ -107,7 +107,7 @@ def test_verify_finds_no_errors_in_this_repositorys_overlay_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(ROOT)
-    result = run("overlay", "-o", "json")
+    result = run("overlay", "--since", "HEAD", "-o", "json")
     assert (result.exit_code, json.loads(result.stdout)["errors"]) == (0, 0)
 
 
@@ -120,7 +120,7 @@ def test_since_option_verifies_changes_against_the_given_commit(
     for twin in ("", "parallel-deployments"):
         committed(layout.written(tmp_path, twin))
     monkeypatch.chdir(tmp_path / "overlays")
-    assert "parallel-deployments" not in run("home").stdout
+    assert "parallel-deployments" not in run("home", "--since", "HEAD").stdout
     result = run("home", "--since", "HEAD~1", "-o", "github")
     assert "::error file=../base/pools.yaml,line=20,title=parallel-deployments::" in result.stdout
     assert "not verified" in run("home", "--since", "nothing").stderr
@@ -132,7 +132,7 @@ def test_verify_prints_a_hint_if_the_since_commit_is_unknown_or_identical_to_the
 ) -> None:
     monkeypatch.chdir(committed(written(tmp_path, KUSTOMIZED)))
     same = "nothing differs from HEAD: there was no change to verify"
-    assert run(".").stderr.splitlines()[0] == f"{same}; --since names another commit"
+    assert run(".").stderr.splitlines()[0] == f"{same.replace('HEAD', 'main')}; --since names another commit"
     assert run(".", "--since", "HEAD").stderr.splitlines()[0] == same
     for name, command in {
         "origin/x": "git fetch origin x:refs/remotes/origin/x",

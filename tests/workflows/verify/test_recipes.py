@@ -105,7 +105,11 @@ def test_since_input_defaults_to_the_base_branch_of_the_pull_request() -> None:
     would always pass.
     """
     default = ACTION["inputs"]["since"]["default"]
-    assert default == "${{ github.base_ref && format('origin/{0}', github.base_ref) || '' }}"
+    pull_request, push, otherwise = (part.strip() for part in default.strip("${}").split("||"))
+    assert pull_request == "github.base_ref && format('origin/{0}', github.base_ref)"
+    assert push.startswith("github.ref_name == github.event.repository.default_branch && ")
+    assert push.endswith(" && github.event.before")
+    assert otherwise == "''"
 
 
 @pytest.mark.parametrize("name", ["path", "since", "exclude", "format"])

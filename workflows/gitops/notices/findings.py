@@ -26,7 +26,7 @@ from workflows.gitops.notices.missing_templates import MissingTemplate
 from workflows.gitops.notices.no_effect import find_ineffective_edits
 from workflows.gitops.notices.relevance import classify_build_problems
 from workflows.gitops.notices.rolling import CandidateFinding, verify_rollouts
-from workflows.gitops.rules import appliers, config_file, gate, pruned, spelling
+from workflows.gitops.rules import appliers, config_file, gate, pruned, spelling, synced_gate
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, check_build_errors
 from workflows.gitops.tree import Tree
 
@@ -92,7 +92,7 @@ def _tree_candidates(tracer: ChangeTracer, rollouts: ChangesByCluster) -> Iterat
         yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 
     # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
-    for finding in gate.check_gate_coverage(after):
+    for finding in (*gate.check_gate_coverage(after), *synced_gate.check_gate_is_synced(after)):
         yield CandidateFinding(finding, is_relevant=True)
 
 

@@ -19,6 +19,7 @@ from workflows.terminal import shell
 from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
 
 CONFIG_FILE = "rollout.yaml"
+GATE_FOLDER = "overlay/management/capi-rollout"  # relative to the config file
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +36,15 @@ class ClusterEntry:
     @property
     def namespace(self) -> str:
         return self.node.text("namespace") or "default"
+
+    @property
+    def folder(self) -> str:
+        return os.path.dirname(self.config_document.place.path) or "."
+
+    @property
+    def is_enforced(self) -> bool:
+        """Whether the file asks for a gate. Only the manifests show whether a commit has one."""
+        return self.find_setting("enforce") is None or self.is_setting_enabled("enforce")
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"

@@ -79,7 +79,7 @@ class Repository:
         except CommitUnavailable:
             sha = ""
         if not sha.isalnum():  # for a name such as `^main`, git prints `^HASH`
-            where = "a shallow clone" if self._is_shallow else "this repository"
+            where = "a shallow clone" if self.is_shallow else "this repository"
             raise CommitUnavailable(f"there is no commit {name} in {where}", self._fetch_command(name))
         return sha
 
@@ -90,14 +90,14 @@ class Repository:
         if branch and (remote in remotes or remote == "origin"):
             branch = re.split("[~^]", branch)[0]
             refspec = shell.quote_word(f"{branch}:refs/remotes/{remote}/{branch}")  # for single-branch clones
-            fetch = "git fetch --unshallow" if self._is_shallow else "git fetch"
+            fetch = "git fetch --unshallow" if self.is_shallow else "git fetch"
             return f"{fetch} {shell.quote_word(remote)} {refspec}"
-        if self._is_shallow:
+        if self.is_shallow:
             return "git fetch --unshallow"
         return "git fetch --all --tags" if remotes else "git log --all --oneline"
 
     @cached_property
-    def _is_shallow(self) -> bool:
+    def is_shallow(self) -> bool:
         return git_output(self.root_path, "rev-parse", "--is-shallow-repository").strip() == "true"
 
     def find_merge_base(self, commit: str, tip: str = "HEAD") -> str:
@@ -110,7 +110,7 @@ class Repository:
             return commit  # also works for a merge commit that CI checked out without history
 
         base = _run_git(self.root_path, "merge-base", tip, commit).stdout.decode().strip()
-        if not base and self._is_shallow:
+        if not base and self.is_shallow:
             raise CommitUnavailable("this shallow clone lacks the merge base", "git fetch --unshallow")
         return base or commit  # unrelated histories have no merge base
 

@@ -2,8 +2,8 @@
 
 Loading reads its patch files, but does not import its hooks.
 
-A safeguard, such as `protect`, is reported if it is off only because its key is missing. An explicit `false` is the
-user's choice.
+Most safeguards are on unless the file says `false`, which is the user's choice. Only those that need a declaration,
+such as `storage`, end if their key is lost.
 
 A misspelt cluster name or namespace leaves the real cluster without a gate. An *entry*, an item of `clusters`, without
 a Cluster is normal, and so is a deployed Cluster without an entry, which is *uncovered*. Only both together suggest a
@@ -48,27 +48,7 @@ from workflows.yamls.header import TEMPLATE_PATH
 _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
 
-_ESSENTIAL_KEYS = ("protect", "preconditions.allVolumes")  # the keys without which enforce mode can lose data
-_PRECONDITIONS = (
-    "references",
-    "hosts",
-    "talosctl",
-    "images",
-    "localVolumes",
-    "allVolumes",
-    "disruptionBudgets",
-    "workloads",
-    "nodeTest",
-)
-_SAFEGUARD_KEYS = (
-    "enforce",
-    "protect",
-    "tryHooks",
-    "stopUntilSubmit",
-    "storage",
-    "checks",
-    *(f"preconditions.{key}" for key in _PRECONDITIONS),
-)
+_SAFEGUARD_KEYS = ("storage", "checks")
 
 
 def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
@@ -153,7 +133,7 @@ def _find_patch_entries(node: YamlNode) -> Iterator[YamlNode]:
 
 def check_gate_is_applied(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield a finding for each file of a config's gate that has objects which nothing applies."""
-    enforced = [entry for entry in find_cluster_entries(tree.documents) if entry.is_setting_enabled("enforce")]
+    enforced = [entry for entry in find_cluster_entries(tree.documents) if entry.is_enforced]
     entry_by_path = {entry.node.place.path: entry for entry in reversed(enforced)}
     for path, entry in entry_by_path.items():
         try:
@@ -210,40 +190,13 @@ def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[V
 
     for entry in find_cluster_entries(tree.documents):
         old = earlier.get((entry.config_document.place.path, str(entry)))
-        if old is None or _chooses_watch_mode(entry):
+        if old is None or not entry.is_enforced:
             continue
 
-        keys = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(*key.split(".")) and _is_unset(entry, key)]
+        keys = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(key) and entry.find_setting(key) is None]
         if keys:
             text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
             yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
-
-
-def describe_unset_safeguards(tree: Tree) -> Iterator[str]:
-    """Yield a note on the important safeguards that the config file does not mention.
-
-    These are not findings, because a valid config file of an earlier release lacks the keys too.
-    """
-    clusters: dict[str, list[str]] = {}
-    for entry in find_cluster_entries(tree.documents):
-        expected = _ESSENTIAL_KEYS if entry.is_setting_enabled("enforce") else ("enforce",)
-        if keys := [key for key in expected if _is_unset(entry, key)]:
-            clusters.setdefault(", ".join(keys), []).append(str(entry))
-
-    for missing, names in clusters.items():
-        yield f"not set, and so off for {join_truncated(names)}: {missing} (docs/configuration.md)"
-
-
-def _chooses_watch_mode(entry: ClusterEntry) -> bool:
-    return entry.find_setting("enforce") is not None and not entry.is_setting_enabled("enforce")
-
-
-def _is_unset(entry: ClusterEntry, key: str) -> bool:
-    if key == "preconditions.localVolumes" and entry.is_setting_enabled("preconditions", "allVolumes"):
-        return False  # allVolumes includes the local volumes
-    if key == "preconditions.workloads" and entry.is_setting_enabled("preconditions", "nodeTest"):
-        return False  # nodeTest turns it on
-    return entry.find_setting(*key.split(".")) is None
 
 
 class _ClusterName(NamedTuple):

@@ -200,14 +200,14 @@ def _find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | No
 
 
 def _find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> ClusterEntry | None:
-    """Return the cluster's entry in the config file, if it sets `enforce`.
+    """Return the cluster's entry in the config file, unless that chooses watch mode.
 
     Return None if several entries match, because any of them may belong to another management cluster.
     """
     candidates = tree.cluster_entries.get(find_cluster_name(tree, (applier, manifest)), [])
     namespace = manifest.namespace or applier.default_namespace
     entries = [entry for entry in candidates if may_be_same_namespace(entry.namespace, namespace)]
-    if len(entries) == 1 and entries[0].is_setting_enabled("enforce"):
+    if len(entries) == 1 and entries[0].is_enforced:
         return entries[0]
     return None
 

@@ -1,0 +1,106 @@
+"""`verify` and `plan --git` fail if Argo CD or Flux syncs a cluster's pools, but not its gate."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from tests.support.checks.config import METAL
+from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, newer, report, written
+from workflows import export
+from workflows.cli import app
+
+pytestmark = pytest.mark.thorough
+
+GATE = "overlay/management/capi-rollout"
+CONFIG = {
+    "image": {"name": "registry.test/guards", "tag": "1"},
+    "clusters": [{"name": "homelab", "infrastructure": METAL}],
+}
+POOLS_APP, GATE_APP = application(), application("gate", f"path: {GATE}")
+ROOT_APP = application("root", "path: apps")
+
+
+def application_set(*paths: str) -> str:
+    elements = [{"name": Path(path).name, "path": path} for path in paths]
+    template = {"metadata": {"name": "{{name}}"}, "spec": {"source": {"repoURL": REPOSITORY, "path": "{{path}}"}}}
+    spec = {"generators": [{"list": {"elements": elements}}], "template": template}
+    kind = {"apiVersion": "argoproj.io/v1alpha1", "kind": "ApplicationSet"}
+    return yaml.safe_dump(kind | {"metadata": {"name": "all", "namespace": "argocd"}, "spec": spec})
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def repository(files: dict[str, str], **keys: object) -> None:
+    written(Path(), {"rollout.yaml": yaml.safe_dump(CONFIG | keys), "lab/all.yaml": CLUSTER} | files)
+    export("rollout.yaml", ".")
+
+
+def found() -> list[str]:
+    findings = report(Path()).findings
+    return [str(each.severity) for each in findings if (each.rule, each.subject) == ("gate", "Cluster default/homelab")]
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ({}, []),
+        ({"by.yaml": POOLS_APP}, ["error"]),
+        ({"by.yaml": POOLS_APP, "gate.yaml": GATE_APP}, []),
+        ({"by.yaml": POOLS_APP + application("gate", f"path: {GATE}", destination="name: other")}, ["error"]),
+        ({"by.yaml": POOLS_APP + GATE_APP + application("copy", destination="name: other")}, ["error"]),
+        ({"by.yaml": flux("lab", "lab")}, ["error"]),
+        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, []),
+        ({"by.yaml": application_set("lab")}, ["error"]),
+        ({"by.yaml": application_set("lab", GATE)}, []),
+        ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP}, ["error"]),
+        ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP + GATE_APP}, []),
+        ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP, "gate/apps.yaml": GATE_APP}, []),
+        (
+            {
+                "a/root.yaml": ROOT_APP,
+                "apps/all.yaml": POOLS_APP,
+                "b/root.yaml": application("tools", "path: tools"),
+                "tools/all.yaml": GATE_APP,
+            },
+            ["warning"],  # the two roots may be in one cluster
+        ),
+    ],
+)
+def test_gate_must_be_synced_to_each_destination_of_the_pools(files: dict[str, str], expected: list[str]) -> None:
+    repository(files)
+    assert found() == expected
+
+
+@pytest.mark.parametrize("keys", [{"bundle": True}, {"enforce": False}])
+def test_bundle_and_watch_mode_are_exempt(keys: dict[str, object]) -> None:
+    repository({"by.yaml": POOLS_APP}, **keys)
+    assert found() == []
+
+
+@pytest.mark.parametrize(
+    "kind",
+    ["ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding", "RolloutPermit", "CustomResourceDefinition"],
+)
+def test_each_part_of_the_gate_must_be_synced(kind: str) -> None:
+    repository({"by.yaml": POOLS_APP + GATE_APP})
+    for path in Path(GATE).glob("gate-*.yaml"):
+        path.write_text(
+            yaml.safe_dump_all(each for each in yaml.safe_load_all(path.read_text()) if each["kind"] != kind)
+        )
+    assert found() == ["error"]
+
+
+@pytest.mark.parametrize(
+    ("before", "change"), [(POOLS_APP, newer("cp")), (POOLS_APP + GATE_APP, {"by.yaml": POOLS_APP})]
+)
+def test_plan_fails_for_a_rollout_without_the_gate_and_for_its_removal(before: str, change: dict[str, str]) -> None:
+    repository({"by.yaml": before})
+    committed(written(committed(Path()), change))
+    result = CliRunner().invoke(app, ["plan", "--git", "HEAD~1.."])
+    assert result.exit_code == 3
+    assert "nothing in git syncs its gate" in " ".join(result.output.split())
