@@ -20,7 +20,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
-from guards.kube.argo.nodes import list_argo_nodes, sort_by_start_time
+from guards.kube.argo.nodes import get_output, list_argo_nodes, sort_by_start_time
 from guards.kube.argo.run_result import (
     deleted_run_result,
     find_queue_failure,
@@ -175,7 +175,7 @@ def _reported_result(workflow: Object) -> Result | None:
     # The report succeeded, but Argo marks its node as Error if the artifact store is down.
     if get_str(report, "phase") == "Error" and get_str(report, "outputs", "exitCode") == "0":
         warning = f"Argo could not store the report: {get_str(report, 'message')}"
-        return Result(Exit.DONE, f"{_success_message(workflow)}; {warning}")
+        return Result(Exit.DONE, f"{_success_message(workflow, report)}; {warning}")
     if get_str(report, "phase") != "Succeeded":
         report_message = get_str(report, "message")
         if failure := parse_failure_message(report_message, report):
@@ -184,7 +184,7 @@ def _reported_result(workflow: Object) -> Result | None:
 
     if phase != "Succeeded" and not _was_stopped_late(workflow):
         return unknown_outcome(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
-    return Result(Exit.DONE, _success_message(workflow))
+    return Result(Exit.DONE, _success_message(workflow, report))
 
 
 def _was_stopped_late(workflow: Object) -> bool:
@@ -199,8 +199,10 @@ def unknown_outcome(reason: str) -> Result:
     return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
 
 
-def _success_message(workflow: Object) -> str:
-    """Return the status message of a run that has succeeded. Like the exit handler's, it covers every scope."""
+def _success_message(workflow: Object, report: Object) -> str:
+    """Return the status message of a run that has succeeded: that of its report, or else that of its steps."""
+    if summary := get_output(report, "summary"):
+        return summary
     result = result_from_finished_steps(read_steps(workflow))
     if result and result.sentence:
         return result.sentence

@@ -9,7 +9,9 @@ import pytest
 
 from guards.core.rollout.messages.notifications import Message, NotificationEvent
 from guards.exits import Exit
+from guards.kube.access import WORKFLOW
 from guards.kube.rbac import RbacRule
+from guards.runner.follower import read_run_result
 from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import Simulation
@@ -47,10 +49,11 @@ def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_c
 def test_result_of_the_run_says_that_nothing_was_held(fails: bool) -> None:
     cluster = Cluster("w", enforce=False)
     if fails:
-        cluster.at(MINUTE, lambda: faults.cut_power(cluster, f"{WORKERS}-3"))
+        faults.cut_power(cluster, "cp-1")
     run = cluster.run(enforce="false")
-    assert bool(run.exit) is fails
-    assert "nothing was held" in run.sentence
+    result = read_run_result(cluster.get(WORKFLOW, run.parameters.workflow_namespace, run.name))
+    assert bool(result.exit) is fails
+    assert "nothing was held" in result.sentence
 
 
 @pytest.mark.thorough

@@ -59,7 +59,7 @@ def warnings(old: dict, new: dict) -> list[str]:
         ),
         ("replicas: 4", "replicas: 3", [f"{REMOVES} machines of {WORKERS}: replicas 4 → 3"]),
         ("replicas: 4", "replicas: 5", []),
-        ("backstop: false", "backstop: continue", []),
+        ("\nclusters:", "\nbackstop: false\nclusters:", []),
         ("    overlay: homelab", "    controlPlaneProvider: talos-community\n    overlay: homelab", []),
     ],
 )

@@ -83,7 +83,8 @@ def test_github_action_compares_with_the_since_branch_and_fails_if_that_branch_i
     git(tree, "branch", "target")
     committed(written(tree, {"lab/all.yaml": CLUSTER.replace("/dev/sda", "/dev/sdb")}))
     monkeypatch.chdir(tree)
-    assert verified(action(tree, teller).stdout).exit_code == 0
+    assert verified(action(tree, teller).stdout).exit_code == 3
+    assert verified(action(tree, teller, since="HEAD").stdout).exit_code == 0
     assert verified(action(tree, teller, since="target").stdout).exit_code == 3
     result = verified(action(tree, teller, since="origin/main").stdout)
     assert result.exit_code == 2
