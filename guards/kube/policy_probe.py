@@ -24,19 +24,18 @@ from guards.core.permits import Gate
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Invalid
 from guards.kube.permits import OUTDATED_ADVICE, parse_gate, with_status
-from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.kube.ports import Clock, ManagementCluster
 from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_DELETE_MARKER, GATES_SPEC_MARKER
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 
-_PROBE = {"probe": True, "currentSets": {}}
-"""The status that the probe writes. A CRD that is too old for replacement records rejects or drops `currentSets`."""
-_EXPIRY_PROBE = {"currentSetsExpireAt": "2000-01-01T00:00:00Z"}
-"""Added to the probe to test the expiry. The policy quotes its clock only if the CRD has kept this field."""
+_ANY_TIME = "2000-01-01T00:00:00Z"
+_PROBE = {"probe": True, "currentSets": {}, "currentSetsExpireAt": _ANY_TIME, "workloads": {"readAt": _ANY_TIME}}
+"""The status that the probe writes. An outdated CRD rejects it. The policy quotes its clock because of the expiry."""
 _POLICY_TIME = re.compile(re.escape(GATE_CLOCK_PREFIX) + r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)")
 CLOCK_TOLERANCE = timedelta(seconds=5)
 """How far the time that the policy quotes may lie outside the period in which the probe was under way."""
 _NOT_REJECTED = ""
-_NO_CLOCK_MESSAGE = f"the RolloutPermit has no managedFields, or the admission policy or the CRD {OUTDATED_ADVICE}"
+_NO_CLOCK_MESSAGE = f"the RolloutPermit has no managedFields, or the admission policy {OUTDATED_ADVICE}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,16 +100,8 @@ def _clock_problem(rejection: str, clock: Clock, sent_at: datetime) -> str | Non
 
 
 def _send_probe(cluster: ManagementCluster, gate: Gate) -> str:
-    """Send the probe, and return the message with which it is rejected, or `_NOT_REJECTED`."""
-    rejection = _dry_run_status(cluster, gate, _PROBE | _EXPIRY_PROBE)
-    if "unknown field" in rejection:  # an older CRD does not know the expiry
-        return _dry_run_status(cluster, gate, _PROBE)
-    return rejection
-
-
-def _dry_run_status(cluster: ManagementCluster, gate: Gate, fields: Object) -> str:
-    """Write the status fields as a dry run, and return the rejection's message, or `_NOT_REJECTED`."""
-    body = with_status(gate, fields)
+    """Write the probe as a dry run, and return the rejection's message, or `_NOT_REJECTED`."""
+    body = with_status(gate, _PROBE)
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
     except Invalid as error:

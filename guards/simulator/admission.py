@@ -65,7 +65,6 @@ class Admission:
         """Take two clocks: the elapsed simulated seconds, and the API server's wall-clock time."""
         self._seconds = seconds
         self._wall_clock = wall
-        self.is_expiry_enforced = True  # False for an earlier release's policy, which ignores every expiry
         self.has_binding = False  # without one, the policy is not in effect
         self.gates_delete = False  # whether deletion is gated too, as for community Talos and kubeadm
         self.pre_terminate_hook = ETCD_HOOK  # of the provider whose DELETE is gated
@@ -177,7 +176,7 @@ class Admission:
         return all(self._has_expired(expiry) for expiry in expiries)
 
     def _has_expired(self, expiry: str | None) -> bool:
-        if not self.is_expiry_enforced or expiry is None:
+        if expiry is None:
             return False
         return self._wall_clock() >= datetime.fromisoformat(expiry)
 
@@ -196,8 +195,7 @@ class Admission:
         """
         status = self.cached_revision.status or {}
         overrides = status.get("overrides") or {}
-        if self.is_expiry_enforced:
-            overrides = {key: entry for key, entry in overrides.items() if "expiresAt" not in entry}
+        overrides = {key: entry for key, entry in overrides.items() if "expiresAt" not in entry}
         return Grants(_unrevoked_permits(status), overrides)
 
     def _is_ungated(self, owner: ObjectRecord | None, grants: Grants) -> bool:
@@ -237,7 +235,7 @@ class Admission:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
         version = self.cached_revision.resource_version
         answer = f"capi-rollout gate is live at resourceVersion {version}. It ties each permit to a spec."
-        if self.is_expiry_enforced and "currentSetsExpireAt" in status:
+        if "currentSetsExpireAt" in status:
             answer += f" Its clock reads {self._wall_clock():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:
             answer += " It gates the DELETE of the control-plane provider."

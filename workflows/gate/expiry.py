@@ -1,8 +1,8 @@
 """`gate open --for`: refuse an expiry that the admission policies would not enforce, and describe its effect.
 
-No process removes an override when it expires: the policies themselves must stop accepting it. A policy from an earlier
-release does not, and neither does one that holds a machine at its DELETE. The override would then stay open while the
-operator believes that it has ended.
+No process removes an override when it expires: the policies themselves must stop accepting it. A policy without a clock
+does not, and neither does one that holds a machine at its DELETE. The override would then stay open while the operator
+believes that it has ended.
 """
 
 from dataclasses import replace
@@ -15,17 +15,16 @@ from guards.core.model import Snapshot
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.exits import Exit
-from guards.kube.access import ROLLOUT_PERMIT
-from guards.kube.errors import Conflict, Invalid
+from guards.kube.errors import Conflict
 from guards.kube.fields import get_label
-from guards.kube.permits import read_gate, with_status
+from guards.kube.permits import read_gate
 from guards.kube.policy_probe import probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from workflows.gate.opening import OverridePlan
 from workflows.live.gate import MAX_PROBE_ATTEMPTS
-from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
+from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.terminal.problem import CommandError
 
 _CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
@@ -54,25 +53,7 @@ def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, overrid
     if policy.gates_delete and override_plan.pool.scope is Scope.CONTROL_PLANE:
         cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
         return f"{cause}. Next: {_CLOSE_BY_HAND}"
-
-    # A permanent override of a whole pool also lifts its protection from deletion. An expiring one must not.
-    could_lift_protection = _is_protected(gate) and _is_whole_pool(override_plan)
-    if could_lift_protection and not _protection_ignores_expiring_overrides(cluster, gate):
-        return f"the protection policy is from an earlier release. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
     return None
-
-
-def _protection_ignores_expiring_overrides(cluster: ManagementCluster, gate: Gate) -> bool:
-    """Return False if an active protection policy would take an expiring override for a permanent one.
-
-    The policy rejects a dry-run write of a special message, and its error text shows whether it knows about expiry.
-    """
-    body = with_status(gate, {"message": PROBE_MESSAGE})
-    try:
-        cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
-    except Invalid as error:
-        return EXPIRING_OVERRIDE_NOTE in str(error)
-    return True  # no protection policy is active
 
 
 def _is_protected(gate: Gate) -> bool:

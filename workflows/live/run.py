@@ -99,11 +99,6 @@ class Run:
         return self.result is None
 
     @property
-    def has_monitoring_pod(self) -> bool:
-        """False only for a run of an earlier release's WorkflowTemplate, which has no pod while it is suspended."""
-        return self.suspension is None or self.suspension.is_monitored
-
-    @property
     def suspended_for(self) -> SuspendedFor | None:
         if self.is_suspended_in_argo:
             return SuspendedFor.MANUAL

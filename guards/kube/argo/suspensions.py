@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from guards.core.verdict import Approval, Wait
-from guards.kube import legacy
 from guards.kube.argo.nodes import (
     FAILED_PHASES,
     descendant_prefix,
@@ -31,7 +30,6 @@ from guards.shared.argo.step_names import (
     SUSPEND_OUTPUT,
     WAIT_STEP,
     WAITING_TEMPLATE,
-    WINDOW_TEMPLATE,
 )
 
 
@@ -43,7 +41,6 @@ class Suspension:
     reason: str
     wait_key: str  # the IDs of the requested approvals, or `rule=ID` for a timed wait
     started_at: datetime | None
-    is_monitored: bool = False  # whether the `wait` step watches the cluster; older WorkflowTemplates lack that step
 
     @property
     def needs_approval(self) -> bool:
@@ -54,9 +51,7 @@ class Suspension:
         """The ID of the rule for which the run waits."""
         if self.needs_approval:
             return "approval"
-        if self.wait_key.startswith(RULE_KEY_PREFIX):
-            return self.wait_key.removeprefix(RULE_KEY_PREFIX)
-        return legacy.parse_cited_rule(self.reason)
+        return self.wait_key.removeprefix(RULE_KEY_PREFIX)
 
     @property
     def spec_hash(self) -> str:
@@ -65,10 +60,8 @@ class Suspension:
 
 
 def is_active_suspend_node(node: Object) -> bool:
-    """Return whether this Argo node is a running Suspend node that waits for an approval or a maintenance window."""
-    if get_str(node, "type") != "Suspend" or get_str(node, "templateName") not in (APPROVAL_TEMPLATE, WINDOW_TEMPLATE):
-        return False
-    return get_str(node, "phase") == "Running"
+    """Return whether this Argo node is a running Suspend node that waits for an approval."""
+    return _is_approval(node) and get_str(node, "phase") == "Running"
 
 
 def find_active_suspension(workflow: Object) -> Suspension | None:
@@ -79,27 +72,23 @@ def find_active_suspension(workflow: Object) -> Suspension | None:
     nodes = list_argo_nodes(workflow)
     cancelled = _read_cancelled_requests(workflow)
     for node in nodes:
-        if not is_active_suspend_node(node):
-            continue
-        request_id = get_input(node, "id")  # empty in older WorkflowTemplates, which lack the `wait` step
-        if request_id not in cancelled:
-            return _parse_suspension(get_str(node, "templateName"), node, is_monitored=bool(request_id))
+        if is_active_suspend_node(node) and get_input(node, "id") not in cancelled:
+            return _parse_suspension(APPROVAL_TEMPLATE, node)
 
     # A timed wait, such as for a maintenance window, has a running `wait` step but no Suspend node.
     for node in nodes:
         is_running = _is_waiting_group(node) and get_str(node, "phase") == "Running"
         if is_running and get_input(node, SUSPEND_OUTPUT) != INDEFINITE:
-            return _parse_suspension(WAIT_STEP, node, is_monitored=True)
+            return _parse_suspension(WAIT_STEP, node)
     return None
 
 
-def _parse_suspension(template_name: str, node: Object, *, is_monitored: bool) -> Suspension:
+def _parse_suspension(template_name: str, node: Object) -> Suspension:
     return Suspension(
         template_name=template_name,
         reason=get_input(node, "reason"),
         wait_key=get_input(node, "key"),
         started_at=get_time(node, "startedAt"),
-        is_monitored=is_monitored,
     )
 
 
@@ -112,8 +101,6 @@ def can_suspend(workflow: Object) -> bool:
     names = {get_str(template, "name") for template in templates}
     if not names:
         return True  # the Workflow has no stored template to check
-    if WINDOW_TEMPLATE in names:
-        return True  # earlier releases suspend with this step
     return WAIT_STEP in names and WAITING_TEMPLATE in names
 
 
@@ -192,14 +179,14 @@ def _is_from_another_run(node: Object, workflow: Object) -> bool:
 
 
 def build_suspend_node(wait: Wait, run_uid: str, phase: str) -> Object:
-    """Build the Suspend node that Argo would create for a run that waits for a maintenance window or an approval.
+    """Build the node by which Argo shows that a run waits: a Suspend node, or for a timed wait its group of steps.
 
     Simulated runs use it in place of a real node.
     """
     inputs = {"reason": str(wait.finding), "key": wait.suspension_key, "run": run_uid}
     return {
-        "type": "Suspend",
-        "templateName": WINDOW_TEMPLATE if wait.until else APPROVAL_TEMPLATE,
+        "type": "Steps" if wait.until else "Suspend",
+        "templateName": WAITING_TEMPLATE if wait.until else APPROVAL_TEMPLATE,
         "phase": phase,
         "inputs": {"parameters": [{"name": name, "value": value} for name, value in inputs.items()]},
     }

@@ -6,7 +6,6 @@ with the `SUSPENSION_OUTPUTS` set. Argo then runs the `waiting` template, and af
 
 # Suspending a run.
 APPROVAL_TEMPLATE = "wait-for-approval"  # a Suspend template that lasts until a person resumes the Workflow
-WINDOW_TEMPLATE = "wait-for-window"  # the Suspend template with which earlier releases waited for a window
 WAIT_STEP = "wait"  # keeps monitoring the cluster while a run waits, for example for an approval
 WAITING_TEMPLATE = "waiting"  # runs the `wait` step in parallel with the Suspend step for an approval
 CONTINUE_STEP = "continue"  # resumes rolling out the control plane or the workers after a suspension
@@ -29,7 +28,7 @@ the rollout.
 # The semaphore that limits how many clusters roll out at once.
 QUEUE_TEMPLATE = "queue"  # the template that acquires it, and the step that calls that template
 QUEUE_TEMPLATES = (QUEUE_TEMPLATE, f"{QUEUE_TEMPLATE}-control-plane", f"{QUEUE_TEMPLATE}-workers")
-"""All templates that acquire the semaphore. The one for the whole run was used only by earlier releases."""
+"""All templates that acquire the semaphore. A finished Workflow can also have one for the whole run."""
 ENFORCED_OUTPUT = "enforced"  # of preflight: 1 in enforce mode and 0 in watch mode
 SEMAPHORE_CONFIG_MAP = "capi-rollout-semaphore"  # in the runs' namespace
 SEMAPHORE_KEY = "maxConcurrentClusters"  # the key of that ConfigMap that holds the limit

@@ -26,7 +26,8 @@ def expiry(entry: dict) -> datetime:
 
 @pytest.mark.parametrize(("has_clock", "removed"), [(True, []), (False, ["w-1"])])
 def test_permit_of_a_lost_pod_removes_nothing_after_90_seconds(cluster: Cluster, has_clock: bool, removed) -> None:
-    cluster.admission.is_expiry_enforced = has_clock
+    if not has_clock:
+        permit_edits.stop_policy_clock(cluster)
     run = cluster.run(70, scope="workers")
     assert ("permits do not expire" in run.logged("gate")) is not has_clock
     cluster.advance(90)

@@ -255,7 +255,7 @@ def test_run_reports_its_control_plane_rollout_as_a_success_if_the_pending_worke
     assert "converged" in report.sentence
 
 
-@pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait-for-window", True), ("wait", False)])
+@pytest.mark.parametrize(("names", "can"), [("wait waiting", True), ("wait", False)])
 def test_run_can_suspend_itself_only_if_its_workflow_has_an_argo_template_for_waiting(names, can):
     stored = {"templates": [{"name": name} for name in ("workers", *names.split())]}
     assert suspensions.can_suspend({"status": {"storedWorkflowTemplateSpec": stored}}) is can
@@ -289,7 +289,6 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     lab = Watched("w")
     run = lab.run(300, **wait)
     active = suspensions.find_active_suspension(lab.workflow)
-    assert active.is_monitored is True
     assert active.needs_approval == (wait is APPROVAL)
     lab.workflow_spec = {"shutdown": "Stop"}
     run.fail_pod()

@@ -2,24 +2,8 @@
 
 import pytest
 
-from guards.kube.errors import Invalid
 from guards.simulator import permits
 from tests.support.workloads import WithWorkloads
-
-
-@pytest.mark.thorough
-def test_no_machine_goes_and_the_log_names_the_file_to_apply():
-    def reject_baselines(body, send):
-        for name, record in body.get("status", {}).get("replacements", {}).items():
-            if "baseline" in record:
-                raise Invalid(f'strict decoding error: unknown field "status.replacements.{name}.baseline"')
-        return send()
-
-    lab = WithWorkloads("w")
-    lab.around_write = reject_baselines
-    run = lab.run(60, scope="workers")
-    assert lab.removed == []
-    assert "apply gate-crd.yaml" in run.logged("gate")
 
 
 @pytest.mark.thorough

@@ -1,10 +1,12 @@
 """Read and edit the simulated RolloutPermit, as an operator would."""
 
 from copy import deepcopy
+from datetime import UTC, datetime
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
+from guards.simulator import Simulation
 from guards.simulator.permits import write_status
 from guards.simulator.state import ClusterState
 from guards.simulator.stored import StoredObject
@@ -36,3 +38,8 @@ def _record(world: ClusterState) -> StoredObject:
     record = world.find(ROLLOUT_PERMIT.name, permit_name(world.cluster.name))
     assert isinstance(record, StoredObject), "there is no RolloutPermit"
     return record
+
+
+def stop_policy_clock(cluster: Simulation) -> None:
+    """Make the admission policy read a time long ago, so that nothing expires."""
+    cluster.admission._wall_clock = lambda: datetime(2001, 1, 1, tzinfo=UTC)

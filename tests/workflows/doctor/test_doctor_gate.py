@@ -80,7 +80,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "export && kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml &&": ("admission-gate", old_policy, 3),
     "permits do not expire": (
         "admission-gate",
-        lambda c: setattr(c.simulation.admission, "is_expiry_enforced", False),
+        lambda c: permit_edits.stop_policy_clock(c.simulation),
         0,
     ),
     "capi-rollout explain": ("runs", suspended(), 0),

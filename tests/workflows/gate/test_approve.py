@@ -46,20 +46,13 @@ def test_approve_is_refused_if_no_run_awaits_approval_or_the_spec_hash_differs(l
     lab.person.advance(10)
     assert lab.cli("approve").exit_code == 3
     assert read_given_approvals(stored(lab)) == frozenset()
-    assert any(" stop " in command for each in warnings(lab) for command in each["commands"])
 
 
-def test_status_warns_when_pending_approval_blocks_a_queued_run_or_repair(lab: Enforced) -> None:
+def test_status_warns_when_pending_approval_blocks_a_queued_run(lab: Enforced) -> None:
     suspend(lab)
     queued = run("Pending")
     put(lab.person, queued | {"metadata": queued["metadata"] | {"name": "newer"}})
     assert any("newer" in each["what"] for each in warnings(lab))
-    broken = lab.outdated(FIRST)[0]
-    faults.not_ready(lab.person, broken)
-    lab.person.advance(120)
-    assert not any(broken in each["what"] for each in warnings(lab)), "it may only be rebooting"
-    lab.person.advance(600)
-    assert any(broken in each["what"] and " stop " in each["commands"][0] for each in warnings(lab))
 
 
 def watch(lab: Enforced, key: str, suspend: str, reason: str) -> None:
@@ -82,7 +75,6 @@ def test_approve_command_approves_a_suspended_run_whose_monitoring_step_is_still
     watch(lab, key, "indefinite", "held [approval]")
     faults.not_ready(lab.person, lab.outdated(FIRST)[0])
     lab.person.advance(720)
-    assert not any("needs no approval" in each["what"] for each in warnings(lab))
     assert lab.document("status")["run"]["suspendedFor"] == "approval"
     assert lab.cli("approve").exit_code == 0
     assert (read_given_approvals(stored(lab)), stored(lab)["status"]["nodes"]["2"]["phase"]) == ({key}, "Running")
@@ -90,7 +82,8 @@ def test_approve_command_approves_a_suspended_run_whose_monitoring_step_is_still
 
 @pytest.mark.parametrize("rule", ["window", "check"])
 def test_run_waiting_for_maintenance_window_or_health_check_is_shown_as_suspended(lab: Enforced, rule: str) -> None:
-    watch(lab, suspend(lab), "3600s", f"held [{rule}]")
+    suspend(lab)
+    watch(lab, f"rule={rule}", "3600s", f"held [{rule}]")
     assert lab.document("status")["run"]["suspendedFor"] == rule
     assert f"suspended for a {rule}" in lab.cli("status").stdout
     told: list[str] = []

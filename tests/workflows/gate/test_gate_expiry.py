@@ -4,12 +4,11 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.kube.errors import Invalid
 from tests.support.cli.enforced import CP, FIRST, Enforced
 from tests.support.cli.guarded import supervise
 from tests.support.simulator import permit_edits
 from tests.workflows.gate.test_gate import HOURS, open_gate
-from workflows.manifests.admission.protection import BUDGET_LABEL, EXPIRING_OVERRIDE_NOTE, PROBE_MESSAGE
+from workflows.manifests.admission.protection import BUDGET_LABEL
 
 pytestmark = pytest.mark.thorough
 
@@ -59,7 +58,6 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
 @pytest.mark.parametrize(
     ("policy", "pool", "why"),
     [
-        ("is_expiry_enforced", FIRST, "earlier release"),
         ("has_binding", FIRST, "no admission policy"),
         ("gates_delete", CP, "DELETE"),
     ],
@@ -85,23 +83,19 @@ def test_invalid_duration_is_a_usage_error(lab: Enforced, duration: str) -> None
     assert permit_edits.status(lab.person) == {}
 
 
-@pytest.mark.parametrize(
-    ("answer", "code", "text"), [("", 3, "earlier release"), (EXPIRING_OVERRIDE_NOTE, 0, "stays protected")]
-)
-def test_pool_override_can_expire_only_if_the_protection_policy_ignores_it(
-    lab: Enforced, monkeypatch: pytest.MonkeyPatch, answer: str, code: int, text: str
-) -> None:
-    def with_protection(status: dict, old: dict) -> None:
-        if status.get("message") == PROBE_MESSAGE:
-            raise Invalid(f"{PROBE_MESSAGE} rejected.{answer}")
-        gate_policy(status, old)
+def test_expiry_is_refused_if_the_clock_of_the_policy_is_wrong(lab: Enforced) -> None:
+    permit_edits.stop_policy_clock(lab.person)
+    done = open_gate(lab, "--pool", FIRST, "--for", "1h", "--yes")
+    assert (done.exit_code, permit_edits.status(lab.person)) == (3, {})
+    assert "clock is wrong" in done.stderr
 
-    gate_policy, (permit,) = lab.person.admission.validate_permit_status, lab.person.records_of_kind("RolloutPermit")
-    monkeypatch.setattr(lab.person.admission, "validate_permit_status", with_protection)
+
+def test_pool_stays_protected_under_an_override_that_expires(lab: Enforced) -> None:
+    (permit,) = lab.person.records_of_kind("RolloutPermit")
     permit.labels[BUDGET_LABEL] = "1"
     lab.person.touch(permit)
     lab.person.admission.store(permit.resource_version, {})
     done = open_gate(lab, "--pool", FIRST, "--for", "1h")
-    assert done.exit_code == code
-    assert text in done.output
+    assert done.exit_code == 0
+    assert "stays protected" in done.output
     assert "can also be deleted" not in done.output

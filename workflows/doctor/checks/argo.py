@@ -34,20 +34,6 @@ from workflows.submission.workflow import APPLY_COMMAND
 
 EXPORT_COMMAND = "capi-rollout export"
 
-_PINNED_SPEC_FIELDS = {
-    "onExit",
-    "ttlStrategy",
-    "podGC",
-    "artifactGC",
-    "retryStrategy",
-    "templateDefaults",
-    "automountServiceAccountToken",
-}
-"""The Workflow spec fields that our WorkflowTemplate sets explicitly, so that Argo's `workflowDefaults` do not apply.
-
-A WorkflowTemplate exported by an earlier release still inherits them from `workflowDefaults`.
-"""
-
 _OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
 _COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
 _ENDS_RUNS_ON_CHANGE = (
@@ -203,24 +189,12 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
         message = f"{effect.path} {effect.description}"
         setting_rows.append(ResultRow(effect.severity, message, controller.format_edit_command(effect.path)))
     environment_rows = list(_check_environment(controller))
-    rows = [*_check_inherited_fields(spec, template), *setting_rows, *environment_rows]
+    rows = [*setting_rows, *environment_rows]
 
     message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
     if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):
         message += "; the default exit handler does not run for rollouts"
     yield from rows or [good(message)]
-
-
-def _check_inherited_fields(spec: Object, template: Object) -> Iterator[ResultRow]:
-    """Fail if the applied WorkflowTemplate is too old to override the defaults in `spec`."""
-    # Every release that pins these fields also sets `onExit`, so a template without it is older.
-    if not template or get_str(template, "spec", "onExit"):
-        return
-
-    inherited = ", ".join(sorted(_PINNED_SPEC_FIELDS.intersection(spec)))
-    if inherited:
-        message = f"{describe_object(template)} is from an earlier release and inherits the default {inherited}"
-        yield failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}")
 
 
 def _check_environment(controller: ArgoController) -> Iterator[ResultRow]:

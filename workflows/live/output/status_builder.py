@@ -177,7 +177,7 @@ def _summarize_safeguards(situation: Situation) -> Safeguards | None:
 def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None = None) -> RunStatus:
     result = run.result
     looked_at = None
-    if lease_holder and lease_holder.matches_run(run) and run.has_monitoring_pod:
+    if lease_holder and lease_holder.matches_run(run):
         looked_at = lease_holder.renewed_at
 
     if result:

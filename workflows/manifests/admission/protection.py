@@ -32,7 +32,6 @@ EXEMPT_ANNOTATION = f"{KEY_PREFIX}exempt"
 """The annotation on a protected cluster's RolloutPermit that lists its exempt pools, separated by commas."""
 PROBE_MESSAGE = "capi-rollout protection probe"
 """A `status.message` that the policy always rejects, so that a dry run shows whether the policy is active."""
-EXPIRING_OVERRIDE_NOTE = " An override that expires lifts no protection."
 
 DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
@@ -132,7 +131,7 @@ _REJECT_PROBE = {
     "expression": (
         f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'"
     ),
-    "message": f"{PROBE_MESSAGE} rejected.{EXPIRING_OVERRIDE_NOTE}",
+    "message": f"{PROBE_MESSAGE} rejected.",
     "reason": "Invalid",
 }
 

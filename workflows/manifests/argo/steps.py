@@ -187,9 +187,7 @@ def timeline_output() -> Parameter:
 
     It is stored in the Workflow, so it survives the replacement of the machine that ran the pod.
     """
-    return file_output(
-        "timeline", "no timeline: the step ended before it could write one, or its image is of an older release"
-    )
+    return file_output("timeline", "no timeline: the step ended before it could write one")
 
 
 def as_global_output(result: Parameter) -> Parameter:

@@ -6,8 +6,7 @@ They use a private API server, because the CRD is cluster-wide.
 import json
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, replace
-from datetime import datetime
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -15,13 +14,12 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from guards.core.gate.transitions import revoke_permits
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.permits import read_gate, write_gate
+from guards.kube.permits import read_gate
 from guards.kube.policy_probe import probe_enforcement, probe_policy
-from tests.support.admission.case import THEN, permit
-from tests.system.cluster.support.admission import GROUP, Gate, path_of, until
+from tests.support.admission.case import THEN
+from tests.system.cluster.support.admission import GROUP, Gate, until
 from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.earlier_release import WITHOUT_EXPIRY, extracted
 from tests.system.cluster.support.management import SITE
@@ -85,7 +83,7 @@ def first_object(tree: Path, name: str) -> Object:
     return next(yaml.safe_load_all((tree / "overlay/management/capi-rollout" / name).read_text()))
 
 
-@pytest.mark.parametrize(("crd", "policy"), [("old", "old"), ("old", "new"), ("new", "old")])
+@pytest.mark.parametrize(("crd", "policy"), [("old", "old"), ("old", "new"), ("new", "old"), ("timeless", "new")])
 def test_check_of_the_installed_gate_reports_a_crd_or_admission_policy_from_an_earlier_release(
     installation: Installation, crd: str, policy: str
 ) -> None:
@@ -96,19 +94,7 @@ def test_check_of_the_installed_gate_reports_a_crd_or_admission_policy_from_an_e
     assert installation.probe() is None
 
 
-def test_permit_can_be_revoked_while_the_crd_of_an_earlier_release_is_installed(installation: Installation) -> None:
-    gate, client = installation.gate, installation.client
-    installation.use("old", "old")
-    gate.set_status(permit("MachineSet"))
-    before = read_gate(client, gate.namespace, "a")
-    write_gate(client, replace(before, permits=revoke_permits(before.permits, datetime.fromisoformat(THEN))))
-    assert (
-        gate.must("GET", path_of(gate.permits[0]))["status"]["permits"]
-        == permit("MachineSet", revokedAt=THEN)["permits"]
-    )
-
-
-@pytest.mark.parametrize(("crd", "policy"), [("timeless", "timeless"), ("timeless", "new"), ("new", "timeless")])
+@pytest.mark.parametrize(("crd", "policy"), [("new", "timeless")])
 def test_gate_without_an_expiry_is_live_but_proves_no_clock(installation: Installation, crd: str, policy: str) -> None:
     gate, client = installation.gate, installation.client
     for versions, has_clock in (((crd, policy), False), (("new", "new"), True)):

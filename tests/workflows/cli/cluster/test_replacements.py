@@ -148,10 +148,9 @@ def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(
     fail_after_the_last_machine(lab, 240, slot=True)
     lab.person.advance(60)
     found = lab.document("status")["run"]
-    assert (found["step"], found["suspendedFor"]) == ("wait-for-window", "check")
+    assert (found["step"], found["suspendedFor"]) == ("wait", "check")
     assert not any("window" in lab.cli(verb).stdout for verb in ("status", "explain", "runs"))
     commands = [command for each in insights(lab, "check") for command in each["commands"]]
-    assert f"argo resume -n argo {RUN}" in commands
     assert any("gate skip" in command and LAST in command for command in commands)
 
 
