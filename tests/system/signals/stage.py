@@ -31,6 +31,7 @@ NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 ALWAYS = datetime(2020, 1, 1, tzinfo=UTC), datetime(2040, 1, 1, tzinfo=UTC)
 """A certificate validity period that covers both the real date and the simulated one."""
 PATIENCE = {"stuckAfter": "3m", "workersTimeout": "20m", "controlPlaneTimeout": "20m", "maxRemediations": "2"}
+PATIENCE |= {"remediate": "reboot-delete"}
 
 
 @dataclass(frozen=True)

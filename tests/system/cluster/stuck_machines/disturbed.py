@@ -88,7 +88,7 @@ def impostor(management: Management, name: str, workflow: Object, account: str) 
     namespace = metadata["namespace"]
     given = {row["name"]: str(row["value"]) for row in workflow["spec"]["arguments"]["parameters"]}
     given |= {"workflowName": metadata["name"], "workflowNamespace": namespace, "workflowUid": metadata["uid"]}
-    given |= {"maxRemediations": "100", "nodeName": "elsewhere"}
+    given |= {"maxRemediations": "100", "remediate": "reboot-delete", "nodeName": "elsewhere"}
     environment = [{"name": knob.env, "value": given[knob.name]} for knob in KNOBS if knob.name in given]
     container = {
         "name": "main",
