@@ -86,7 +86,7 @@ def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
     if held:
         effect = "Runs hold their machines until you move the data or waive each claim"
     else:
-        effect = "A replacement may erase them. Next: set preconditions.localVolumes: true"
+        effect = "A replacement may erase them. Next: remove preconditions.localVolumes: false"
     return f"these claims have node-local volumes: {join_truncated(claims, _MAX_CLAIMS_SHOWN)}. {effect}"
 
 

@@ -62,6 +62,7 @@ from workflows.exporter.placeholder_notes import hook_image_warnings, step_image
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool, select_files_of_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
 from workflows.exporter.replacement_notes import replacement_warnings
+from workflows.exporter.upgrade_notes import collect_upgrade_notes
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.check_levels import missing_cel_warning
@@ -213,7 +214,9 @@ def _collect_notes(
 ) -> Iterator[str]:
     yield from kustomization_notes(site, user_kustomizations)
     yield from _abandoned_overlay_notes(site, root)
-    yield from collect_gate_notes(site, root, changes)
+    yield from site.migration_notes
+    # Both can name the health patch.
+    yield from dict.fromkeys([*collect_upgrade_notes(site, changes), *collect_gate_notes(site, root, changes)])
     if warning := missing_cel_warning(site):
         yield warning
     yield from collect_hook_warnings(site, templates)

@@ -11,10 +11,15 @@ from workflows.exporter.overlay import OVERLAY_ROOT
 from workflows.exporter.setting_notes import collect_setting_notes
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
+from workflows.manifests.argocd import PATCH_COMMAND
 from workflows.site import Site
 
+HEALTH_PATCH_NOTE = (
+    "Under Argo CD, a new gate needs the health patch. Without it, a commit to both the workers and the control plane "
+    f"waits in sync wave -1 for good, and no run starts: {PATCH_COMMAND}"
+)
 _REMOVAL_WARNINGS = {
-    policy_name(""): "Enforce mode ends for {}. All held pools can roll out at once, as soon as this is applied.",
+    policy_name(""): "The gate ends for {}. All held pools can roll out at once, as soon as this is applied.",
     protection.policy_name(""): "The pools of {} are no longer protected.",
     deletion.policy_name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.policy_name(""): "Namespace {} is no longer protected from deletion.",
@@ -33,6 +38,7 @@ def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Ite
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:
             yield crd_install_note(root)
+            yield HEALTH_PATCH_NOTE
         if change.path.name == POLICY_FILE:
             yield from _removed_binding_notes(change)
 
@@ -43,7 +49,7 @@ def crd_install_note(root: Path) -> str:
     """Return the note that plain kubectl must apply the RolloutPermit CRD before the other objects."""
     path = shlex.quote(str(root / OVERLAY_ROOT / "capi-rollout" / CRD_FILE))
     return (
-        "Enforce mode: unless you use Argo CD, Flux or `capi-rollout install`, install the CRD before the rest: "
+        "Unless you use Argo CD, Flux or `capi-rollout install`, install the CRD before the rest: "
         f"kubectl apply -f {path} && kubectl wait --for condition=Established crd/{crd.NAME}"
     )
 

@@ -42,9 +42,9 @@ examples:
   capi-rollout init --image {_EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
   {_OFFLINE_EXAMPLE}   offline"""
-_ASSUMED_PROVIDER_WARNING = (
-    "warning: without --provider, controlPlaneProvider is assumed to be talos. With any other provider, the gate would "
-    "NOT hold the control plane: correct that key before you export (docs/providers.md)"
+_NO_PROVIDER_NOTE = (
+    "without --provider, the file names no controlPlaneProvider. Set that key unless the control plane has Sidero "
+    "Labs' Talos provider (docs/providers.md)"
 )
 
 
@@ -68,7 +68,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     ] = None,
     provider: Annotated[
         str | None,
-        typer.Option(metavar="NAME", help="With --machines: the controlPlaneProvider. [default: talos]"),
+        typer.Option(metavar="NAME", help="With --machines: the controlPlaneProvider."),
     ] = None,
     image: StepImageOption = None,
     image_pull_secret: PullSecretsOption = None,
@@ -129,8 +129,7 @@ def _next_steps(path: Path, config: "CreatedConfig") -> str:
         return f"Next, before you apply anything, {config.upgrade_steps}"
 
     site_flag = f"--site {shlex.quote(str(path))}"
-    enforced = [cluster for cluster in config.clusters if cluster.is_enforced]
-    commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in enforced]
+    commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in config.clusters]
     commands.append(f"capi-rollout export {site_flag}")
     if config.has_bundle:
         bundle = path.parent / "overlay/install"
@@ -165,15 +164,9 @@ def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, prov
     if explicit_namespace:  # --cluster NAMESPACE/NAME overrides --cluster-namespace
         namespace = explicit_namespace
 
-    notes: tuple[str, ...] = ()
-    if not provider:
-        provider = registry.DEFAULT_PROVIDER
-        notes = (_ASSUMED_PROVIDER_WARNING,)
-    if provider not in registry.PROVIDERS:
+    if provider and provider not in registry.PROVIDERS:
         raise CommandError(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
 
-    adapter = registry.adapter_for_provider(provider)
-    # An unsupported control plane has no adapter, but its workers can still be gated.
-    can_gate = adapter is None or adapter.gate is not None
+    notes = () if provider else (_NO_PROVIDER_NOTE,)
     kinds = (infrastructure_kind(kind, INFRA_GROUP, version),)
-    return Cluster(namespace, name, kinds, is_enforced=can_gate, notes=notes, provider=provider)
+    return Cluster(namespace, name, kinds, notes=notes, provider=provider or "")

@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
@@ -21,7 +22,7 @@ from workflows.doctor.checks import sync_period
 from workflows.init import argo, found, management, text
 from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
-from workflows.site import Image, schema
+from workflows.site import Image, Site, schema
 from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote, merge_notes
 from workflows.terminal.options import load_site
@@ -29,6 +30,10 @@ from workflows.terminal.problem import CommandError
 
 _MAX_THREADS = 16
 _UNREACHABLE_NOTE = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
+_WATCH_MODE_ADVICE = (
+    "To do without the gate, so that nothing holds a machine, write the config file yourself, with `enforce: false` "
+    "(docs/watch-mode.md)."
+)
 WorkloadAccess = tuple[str | None, str | None]
 """The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
@@ -69,25 +74,50 @@ def create_from_cluster(
     argo_settings = argo.detect_settings(client, controllers, runs_namespace)
     # kubectl can apply the bundle in one go only if the RolloutPermit CRD exists by then.
     bundle = install_crd or management.is_crd_established(client)
-    gated_providers = [cluster.provider for cluster in clusters if cluster.is_enforced]
-    period = sync_period.detect_sync_period(controllers, gated_providers)
+    period = sync_period.detect_sync_period(controllers, [cluster.provider for cluster in clusters])
 
     content = text.site(
         argo_settings, clusters, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets
     )
+    site = load_draft(draft.path, content)
+    require_gates(client, site, clusters)
     crd_installer = partial(management.install_permit_crd, client) if install_crd else None
     write_config(draft.path, content, then=crd_installer)
-    return CreatedConfig(argo_settings, clusters, has_bundle=bundle, upgrade_steps=_upgrade_steps(client, draft.path))
+    upgrade_steps = _upgrade_steps(client, site, f"Delete {draft.path}, and repeat this command.")
+    return CreatedConfig(argo_settings, clusters, has_bundle=bundle, upgrade_steps=upgrade_steps)
 
 
-def _upgrade_steps(client: Client, path: Path) -> str:
+def load_draft(path: Path, content: str) -> Site:
+    """Return the config that the file would have. Nothing is written into the user's folder."""
+    with TemporaryDirectory() as folder:
+        draft_path = Path(folder, path.name)
+        draft_path.write_text(content, encoding="utf-8")
+        return load_site(draft_path, for_export=True)
+
+
+def require_gates(client: Client, site: Site, clusters: list[Cluster]) -> None:
+    """Raise `CommandError` if a Cluster of a new config file cannot be gated. Only its owner may do without a gate."""
+    obstacles = [ClusterNote(str(cluster), text) for cluster in clusters for text in cluster.gate_obstacles]
+    if not obstacles:
+        return
+
+    lines = ["not every cluster can be gated. Nothing was changed.", *merge_notes(obstacles)]
+    if steps := _upgrade_steps(client, site, "Repeat this command."):
+        lines.append(f"Next, {steps}")
+    else:
+        lines.append("Next: provide what is missing, and repeat this command.")
+    if not all(cluster.gate_obstacles for cluster in clusters):
+        lines.append("Or include only another cluster, with --cluster.")
+    lines.append(_WATCH_MODE_ADVICE)
+    raise CommandError(Exit.REFUSED, "\n".join(lines))
+
+
+def _upgrade_steps(client: Client, site: Site, last_step: str) -> str:
     """Return instructions for upgrading the controllers that are too old for the new config file, or ""."""
-    site = load_site(path)
     facts = collect.collect_stored_objects(client, site)
     upgrades = prerequisites.find_unmet_prerequisites(facts).upgrade_messages
     if not upgrades:
         return ""
-    last_step = f"Delete {path}, and repeat this command: it gates a cluster only if the provider allows that."
     return prerequisites.format_upgrade_steps(site, upgrades, last_step)
 
 
@@ -118,9 +148,7 @@ def choose_clusters(
 
 
 def _detect_storage(management_client: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
-    """Add the storage systems of a Cluster in enforce mode. If it cannot be reached, only add a note."""
-    if not cluster.is_enforced:
-        return cluster
+    """Add the storage systems of a Cluster. If it cannot be reached, only add a note."""
     try:
         with WorkloadCluster(management_client, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)

@@ -1,8 +1,8 @@
 """Discover the Clusters of a management cluster, and describe each as a new config file will list it.
 
-A `live_cluster` is an object from the API server, and the class `Cluster` is its entry in the file. Its notes say
-whether it can be gated, and which edits its rollout strategies need. A Cluster that cannot be supported still gets an
-entry, with no machine kinds and with a note that gives the reason.
+A `live_cluster` is an object from the API server, and the class `Cluster` is its entry in the file. It says what the
+gate lacks, and which edits its rollout strategies need. A Cluster that cannot be supported still gets an entry, with no
+machine kinds and with a note that gives the reason.
 """
 
 from collections.abc import Iterable, Iterator
@@ -44,6 +44,7 @@ from workflows.yamls import plain as yamls
 
 _WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
 
+_OLD_KUBERNETES = "the gate needs Kubernetes 1.30 or newer on the management cluster"
 _MIN_CONTROL_PLANE_REPLICAS = 3  # with fewer members, etcd has no quorum while one of them is down
 
 _TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"
@@ -57,10 +58,10 @@ class Cluster:
     namespace: str
     name: str
     machine_kinds: tuple[Kind, ...]  # of infrastructure, the control plane's first; empty for an unsupported Cluster
-    is_enforced: bool = True
-    notes: tuple[str, ...] = ()  # why it is unsupported or cannot be gated, and which edits its manifests need
+    gate_obstacles: tuple[str, ...] = ()  # why it cannot be gated
+    notes: tuple[str, ...] = ()  # why it is unsupported, and which edits its manifests need
     may_have_pending_rollout: bool = False
-    provider: str = registry.DEFAULT_PROVIDER
+    provider: str = ""  # empty if it is unknown
     service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
     talos_release: Release = TESTED_RELEASE  # its newest, which decides the tag of talosctl
     storage_entries: tuple[StorageEntry, ...] = ()  # detected in the workload cluster
@@ -111,6 +112,7 @@ class _ClusterReader:
         self._reboots_hosts = site is not None and site.hosts.reboot_freed
         configured = site.clusters if site else ()
         self._exemptions = {(cluster.namespace, cluster.name): cluster.exempt for cluster in configured}
+        self._watched = {(each.namespace, each.name) for each in configured if site and not site.enforces(each)}
         self._objects_by_kind: dict[Kind, list[Object]] = {}
 
     def list_all(self, kind: Kind) -> list[Object]:
@@ -135,7 +137,8 @@ class _ClusterReader:
         # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
         provider_deployments = find_provider_deployments(adapter, self._controllers, namespace)
-        enforce, notes = _decide_enforce_mode(adapter, control_plane, machines, provider_deployments, self._can_gate)
+        obstacles, notes = _assess_gate(adapter, control_plane, machines, provider_deployments, self._can_gate)
+        enforce = (namespace, name) not in self._watched
         pending = describe_pending_rollout(self._client, namespace, name, adapter.provider)
         notes += pending
         if not exempt.control_plane:
@@ -149,7 +152,7 @@ class _ClusterReader:
         return Cluster(
             namespace,
             name,
-            is_enforced=enforce,
+            gate_obstacles=tuple(obstacles),
             notes=tuple(notes),
             may_have_pending_rollout=bool(pending),
             provider=adapter.provider,
@@ -162,22 +165,20 @@ class _ClusterReader:
         self, live_cluster: Object, worker_pools: list[Object], templates: list[Reference], exempt: Exempt
     ) -> Cluster:
         namespace, name = _namespace_and_name(live_cluster)
-        mode = "enforce" if self._can_gate else "watch"
+        enforce = (namespace, name) not in self._watched
         notes = [
-            f"workers only, in {mode} mode: {_why_unsupported(live_cluster)}",
+            f"workers only, so the control plane has NO gate: {_why_unsupported(live_cluster)}",
             f"start its runs with: capi-rollout submit --cluster {namespace}/{name} --scope workers",
         ]
         pending = describe_pending_rollout(self._client, namespace, name, registry.OTHER_PROVIDER)
         notes += pending
-        notes += _worker_strategy_notes(
-            live_cluster, worker_pools, exempt, enforce=self._can_gate, is_pending=bool(pending)
-        )
+        notes += _worker_strategy_notes(live_cluster, worker_pools, exempt, enforce=enforce, is_pending=bool(pending))
         kinds = self._machine_kinds(templates)
         return Cluster(
             namespace,
             name,
             kinds,
-            is_enforced=self._can_gate,
+            gate_obstacles=() if self._can_gate else (_OLD_KUBERNETES,),
             notes=tuple(notes),
             may_have_pending_rollout=bool(pending),
             provider=registry.OTHER_PROVIDER,
@@ -260,10 +261,10 @@ def _why_unsupported(cluster: Object) -> str:
     return registry.unsupported_kind_message(kind) if kind else "it has no control plane"
 
 
-def _decide_enforce_mode(
+def _assess_gate(
     adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
-) -> tuple[bool, list[str]]:
-    """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified.
+) -> tuple[list[str], list[str]]:
+    """Return why the Cluster cannot be gated, or else notes on what could not be verified.
 
     `controllers` are the provider's Deployments. `has_policies` is whether the management cluster supports
     ValidatingAdmissionPolicies.
@@ -280,22 +281,22 @@ def _decide_enforce_mode(
     if gap:
         obstacles.append(f"its {adapter.kind}: {gap.cause}")
     if not has_policies:
-        obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
+        obstacles.append(_OLD_KUBERNETES)
     replicas = get_replicas(control_plane, *adapter.replicas_path)
     if replicas < _MIN_CONTROL_PLANE_REPLICAS:
         obstacles.append(
             f"runs refuse a control plane with fewer than {_MIN_CONTROL_PLANE_REPLICAS} replicas, and it has {replicas}"
         )
     if obstacles:
-        return False, [f"watch mode only: {reason}" for reason in obstacles]
+        return obstacles, []
 
     notes = []
     for row in report_controllers(adapter, provider_controllers):
         if row.severity is Severity.UNKNOWN:
-            notes.append(f"enforce mode, but {row.message}")
+            notes.append(f"gated, but {row.message}")
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
-    return True, notes
+    return [], notes
 
 
 def _custom_service_account(adapter: Adapter, controllers: list[Object]) -> str | None:

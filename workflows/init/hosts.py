@@ -23,7 +23,7 @@ def note_hosts_without_bmc(client: ManagementCluster, machines: list[Object]) ->
     try:
         servers = client.list(client.discovered(SIDERO_GROUP, "Server"), "", "", _name_and_power)
     except (Forbidden, NotServed):
-        return  # the config file has a comment on it, and `host-power` holds the first rollout
+        return  # `host-power` still holds the first rollout
 
     unmanaged = [name for name, is_managed in servers if not is_managed and f"sidero://{name}" in provider_ids]
     if unmanaged:

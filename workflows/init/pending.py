@@ -23,6 +23,7 @@ def describe_pending_rollout(client: Client, namespace: str, name: str, provider
     """Return a warning, unless the Cluster is known to have no machine to replace."""
     # In watch mode and without exemptions, the snapshot hides no outdated machine.
     arguments = {"clusterName": name, "clusterNamespace": namespace, "controlPlaneProvider": provider}
+    arguments |= {"enforce": "false", "exempt": ""}
     try:
         snapshot = Observer(client, client, Parameters.model_validate(arguments)).poll()
     except KubeError as error:

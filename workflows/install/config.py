@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
@@ -73,9 +72,8 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     clusters = config_file.choose_clusters(client, controllers, flags.cluster_name, flags.workload_access)
     argo_settings = argo.detect_settings(client, controllers, flags.namespace)
 
-    gated_providers = [cluster.provider for cluster in clusters if cluster.is_enforced]
-    period = sync_period.detect_sync_period(controllers, gated_providers)
-    if period and flags.shortens_sync_period and gated_providers:
+    period = sync_period.detect_sync_period(controllers, [cluster.provider for cluster in clusters])
+    if period and flags.shortens_sync_period:
         # The file states the period that the controllers will have after the installation.
         period = min(period, parse_duration(RECOMMENDED_PERIOD))
 
@@ -84,11 +82,8 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
         argo_settings, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets
     )
 
-    # Nothing may be written into the user's folder before they have agreed.
-    with TemporaryDirectory() as folder:
-        draft_path = Path(folder, flags.config_path.name)
-        draft_path.write_text(content, encoding="utf-8")
-        site = load_site(draft_path, for_export=True)
+    site = config_file.load_draft(flags.config_path, content)
+    config_file.require_gates(client, site, clusters)
 
     write = partial(config_file.write_config, flags.config_path, content)
     facts = collect_stored_objects(client, site)
@@ -114,6 +109,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
     may_have_pending_rollout = False
     for cluster in found.discover_clusters(client, controllers, site):
         if (cluster.namespace, cluster.name) in listed_clusters:
+            notes += [ClusterNote(str(cluster), f"cannot be gated: {text}") for text in cluster.gate_obstacles]
             notes += found.collect_notes([cluster])
             may_have_pending_rollout |= cluster.may_have_pending_rollout
         else:
@@ -172,11 +168,11 @@ def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
         return "NOT gated (watch mode)"
     try:
         if opt_out := next(check_namespace_label(facts, cluster), None):
-            return f"enforce mode, but {opt_out.message}"
+            return f"NOT fully gated: {opt_out.message}"
         if gap := find_control_plane_gap(facts, cluster, applied=False):
-            return f"enforce mode, but {gap}"
+            return f"NOT fully gated: {gap}"
     except KubeError as error:
-        return f"enforce mode, but whether the gate can hold it is unknown: {error}"
+        return f"whether the gate can hold it is unknown: {error}"
     if cluster.exempt.keys:
         return f"gated, except for {', '.join(cluster.exempt.keys)}"
     return "gated"

@@ -15,6 +15,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.connect import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import DoctorFacts
+from workflows.doctor.kinds import BINDING, POLICY
 from workflows.exporter.changes import Change
 from workflows.exporter.for_commands import export_files
 from workflows.exporter.gate_notes import crd_install_note
@@ -29,6 +30,7 @@ from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
 _KUBECTL_TIMEOUT_SECONDS = 300  # after which kubectl counts as hung
+_GATE_KINDS = (ROLLOUT_PERMIT, POLICY, BINDING)
 
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[InstallStep], list[str]]:
@@ -124,7 +126,10 @@ def _exists(client: Client, reference: objects.ObjectReference) -> bool:
 
 
 def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | None) -> None:
-    """Build the kustomization in `folder`, and apply it. The RolloutPermit CRD is installed first."""
+    """Build the kustomization in `folder`, and apply it.
+
+    The RolloutPermit CRD and the gate come first, so that nothing can start a run unless they were applied.
+    """
     manifests = _run_kubectl(["kustomize", str(folder.absolute())])
     gates.require_safe_apply(client, facts)  # a commit may have arrived while the operator was reading
     if facts.site.enforced:
@@ -136,7 +141,17 @@ def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | N
     if client.connection.context != IN_CLUSTER:
         # Name the context that the operator has agreed to, because the kubeconfig's current context may have changed.
         connection_flags += ["--context", client.connection.context]
-    _run_kubectl([*connection_flags, "apply", "-f", "-"], manifests)
+    apply = [*connection_flags, "apply", "-f", "-"]
+    if gate := _select_gate(manifests):
+        _run_kubectl(apply, gate)
+    _run_kubectl(apply, manifests)
+
+
+def _select_gate(manifests: str) -> str:
+    """Return the gate's documents in kustomize's output, with each object before those that refer to it."""
+    documents = re.split(r"(?m)^---\n", manifests)
+    gate = [document for kind in _GATE_KINDS for document in documents if f"kind: {kind.name}" in document.split("\n")]
+    return "---\n".join(gate)
 
 
 def _run_kubectl(arguments: list[str], stdin: str = "") -> str:

@@ -13,8 +13,9 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import get_label
-from guards.shared.naming import WORKFLOW_TEMPLATE
+from guards.kube.fields import get_annotation, get_label
+from guards.kube.ports import Object
+from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION, WORKFLOW_TEMPLATE
 from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import DoctorCheck, run_checks
@@ -25,6 +26,7 @@ from workflows.doctor.expected import expected_namespaces
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
+from workflows.exporter.upgrade_notes import describe_upgrade
 from workflows.holding.deployments import format_version
 from workflows.init import argo, management
 from workflows.install import access, config, gates, manifests, sync_period
@@ -43,8 +45,8 @@ Argo Workflows is not installed. Nothing was changed. Next: install it, and repe
   kubectl create namespace argo
   kubectl apply --server-side -n argo -f {_ARGO_MANIFEST_URL}"""
 _OLD_KUBERNETES_MESSAGE = (
-    "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
-    "Next: upgrade it, or turn off `enforce` in the config file"
+    "the gate needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
+    "Next: upgrade it; or, to do without the gate, set `enforce: false` in the config file (docs/watch-mode.md)"
 )
 STARTUP_TIMEOUT = timedelta(minutes=2)  # for repeating the checks of an installation that is still starting
 POLL_INTERVAL_SECONDS = 3
@@ -87,6 +89,8 @@ def plan_install(
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
     steps = [*prepared_config.steps, *export_steps]
+    if _is_installed_without_safe_defaults(client, site):
+        export_notes = list(dict.fromkeys([*export_notes, *describe_upgrade(site)]))
     notes = [*prepared_config.notes, *export_notes, *warnings]
     notes += [f"note: {text}" for text in describe_unreported(site)]
     # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
@@ -156,7 +160,7 @@ def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:
 
     if not unmet_prerequisites.upgrade_messages:
         return list(unmet_prerequisites.warnings)
-    last_step = f"Enable `enforce` in {path}, and repeat this command."
+    last_step = f"Remove `enforce: false` from {path}, and repeat this command."
     steps = prerequisites.format_upgrade_steps(site, unmet_prerequisites.upgrade_messages, last_step)
     return [*unmet_prerequisites.warnings, f"To gate the clusters, {steps}"]
 
@@ -167,19 +171,32 @@ def _check_existing_template(client: Client, site: Site, path: Path) -> list[str
     Return a warning if a hand-written WorkflowTemplate has the name of ours.
     """
     name = f"WorkflowTemplate {site.argo.namespace}/{WORKFLOW_TEMPLATE}"
-    try:
-        template = client.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
-    except NotFound:
+    template = _find_template(client, site)
+    if template is None:
         return []
-
-    is_ours = all(get_label(template, key) == value for key, value in PART_OF_LABELS.items())
-    if not is_ours:
+    if not _is_ours(template):
         return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
     if not path.exists():
         cause = f"{name} is installed already, and a new {path} would drop its settings. Nothing was changed"
         advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
         raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}")
     return []
+
+
+def _is_installed_without_safe_defaults(client: Client, site: Site) -> bool:
+    template = _find_template(client, site)
+    return template is not None and _is_ours(template) and get_annotation(template, SAFE_DEFAULTS_ANNOTATION) is None
+
+
+def _find_template(client: Client, site: Site) -> Object | None:
+    try:
+        return client.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
+    except NotFound:
+        return None
+
+
+def _is_ours(template: Object) -> bool:
+    return all(get_label(template, key) == value for key, value in PART_OF_LABELS.items())
 
 
 def _reject_foreign_sensor(client: Client, site: Site) -> None:

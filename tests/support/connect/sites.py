@@ -17,6 +17,14 @@ def config(**keys: Any) -> dict[str, Any]:
     return {"image": {"tag": "test"}, "enforce": True, "clusters": [cluster()]} | keys
 
 
+def with_only(**keys: Any) -> dict[str, Any]:
+    """Return the keys with no precondition that reads the workload cluster, other than those that they turn on."""
+    given = keys.get("preconditions", {})
+    off = {"disruptionBudgets": False, "allVolumes": False, "nodeTest": False}
+    off |= {"localVolumes": bool(given.get("allVolumes")), "workloads": bool(given.get("nodeTest"))}
+    return keys | {"preconditions": off | given}
+
+
 def site(**keys: Any) -> Site:
     return Site.model_validate(config(**keys))
 

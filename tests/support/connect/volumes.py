@@ -22,6 +22,9 @@ def printed_lines(output: str) -> list[tuple[str, str]]:
 
 
 def paste(config: Path, line: str, key: str) -> None:
-    text, count = re.subn(rf"(?m)^    {key}:.*\n", lambda match: f"{match[0]}      {line}\n", config.read_text())
+    text = config.read_text()
+    if not re.search(rf"(?m)^    {key}:", text):
+        text = text.replace("    infrastructure:", f"    {key}:\n    infrastructure:")
+    text, count = re.subn(rf"(?m)^    {key}:.*\n", lambda match: f"{match[0]}      {line}\n", text)
     assert count == 1
     config.write_text(text)

@@ -216,7 +216,7 @@ def uninstall_waits_for_runs(lab: Lab) -> None:
     installed, config = lab.state(), Path("rollout.yaml").read_text()
     assert "active run" in lab.run("uninstall", "--yes").stderr
     kubectl(lab.management, "-n", "argo", "label", "workflow", "run", "workflows.argoproj.io/completed=true")
-    Path("rollout.yaml").write_text(config.replace("protect: strict", "protect: false"))  # its policies are left over
+    Path("rollout.yaml").write_text(f"{config}protect: false\n")  # its policies are left over
     assert lab.state() == installed
 
 

@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 
 from tests.support.checks.sources import TOKEN
 from tests.support.connect.clusters import ISSUED, Api, machine_and_node, registered
-from tests.support.connect.sites import config
+from tests.support.connect.sites import config, with_only
 from workflows.cli import app
 
 
@@ -25,7 +25,7 @@ class World:
     folder: Path
 
     def configure(self, **keys: Any) -> None:
-        (self.folder / "rollout.yaml").write_text(yaml.safe_dump(config(**keys)))
+        (self.folder / "rollout.yaml").write_text(yaml.safe_dump(config(**with_only(**keys))))
 
     def run(self, *argv: str, answer: str | None = None) -> Result:
         """Run a command with tracebacks on, and fail if it prints a token in any encoding or ends in a bug."""

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.shared.workload_access import AccessRule
-from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, site
+from tests.support.connect.sites import EXEC, SCALE, check, cluster, hook, site, with_only
 from workflows.connect.accounts import READER_ACCOUNT, describe_grant, required_accounts
 from workflows.connect.admin import explain_admin_risk
 from workflows.connect.objects import admin_warnings
@@ -14,7 +14,7 @@ LEASES = "list leases.coordination.k8s.io in kube-node-lease"
 
 
 def rights(**keys: Any) -> dict[str, list[str]]:
-    found = site(**keys)
+    found = site(**with_only(**keys))
     return {each.name: list(map(describe_grant, each.grants)) for each in required_accounts(found, found.clusters[0])}
 
 
@@ -56,6 +56,13 @@ def test_preconditions_get_their_reads() -> None:
     budgets = rights(preconditions={"disruptionBudgets": {"secret": "capi-rollout-kubeconfigs"}})[READER_ACCOUNT]
     assert "list poddisruptionbudgets.policy in the whole cluster" in budgets
     assert "persistentvolumes" in rights(preconditions={"localVolumes": True})[READER_ACCOUNT][-1]
+
+
+def test_file_without_preconditions_gets_the_reads_of_them_all() -> None:
+    found = site()
+    (reader,) = required_accounts(found, found.clusters[0])
+    resources = {resource for grant in reader.grants for resource in grant.resources}
+    assert {"poddisruptionbudgets", "pods", "persistentvolumes", "daemonsets", "pods/log"} <= resources
 
 
 def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> None:

@@ -90,7 +90,7 @@ def test_local_volumes_are_named_with_the_key_that_protects_them(world: World) -
     world.workload.put(*local("files"))
     (note,) = notes(world)
     assert "shop/files" in note
-    assert note.endswith("set preconditions.localVolumes: true")
+    assert note.endswith("remove preconditions.localVolumes: false")
     world.configure(preconditions={"localVolumes": True})
     assert "shop/files. Runs hold their machines" in notes(world)[0]
 

@@ -4,11 +4,12 @@ import json
 from typing import Any
 
 import pytest
+import yaml
 
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.checks.sources import b64
 from tests.support.connect.clusters import item
-from tests.support.connect.sites import SCALE, check, cluster, hook, hooks
+from tests.support.connect.sites import SCALE, check, cluster, config, hook, hooks
 from tests.workflows.connect.conftest import World
 
 pytestmark = pytest.mark.thorough
@@ -47,10 +48,20 @@ def test_each_account_is_reviewed_for_what_the_config_file_needs_now(world: Worl
     ]
 
 
+def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_repeated(world: World) -> None:
+    world.connect()
+    (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
+    ((result, seen),) = rows(world, "connection")
+    assert result == "bad"
+    assert [each for each in ("poddisruptionbudgets", "persistentvolumes", "daemonsets") if each not in seen] == []
+    assert "bad" in [result for result, _ in rows(world, "node-test")]
+    world.connect("--yes")
+    assert results(world) == ["good"]
+
+
 def test_workloads_key_needs_rights_that_connect_grants(world: World) -> None:
     world.configure(preconditions={"allVolumes": True})
     world.connect()
-    assert [result for result, _ in rows(world, "workloads")] == ["unknown"]
     world.configure(preconditions={"allVolumes": True, "workloads": True})
     ((result, seen),) = rows(world, "connection")
     assert result == "bad"

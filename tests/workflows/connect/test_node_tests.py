@@ -73,7 +73,7 @@ def test_reader_may_read_logs_only_in_the_tests_namespace(connected):
 
 
 @pytest.mark.parametrize(
-    "keys", [{}, {"preconditions": {"nodeTest": False}}, {"preconditions": ON, "clusters": [cluster(enforce=False)]}]
+    "keys", [{"preconditions": {"nodeTest": False}}, {"preconditions": ON, "clusters": [cluster(enforce=False)]}]
 )
 def test_turning_it_off_is_reported_until_connect_removes_it(connected, keys):
     connected.configure(**keys)
@@ -111,9 +111,7 @@ def test_printed_test_is_left_to_gitops(world):
     assert world.workload.writes == []
 
 
-def test_doctor_suggests_the_key_unless_it_is_false(world):
-    ((result, seen),) = rows(world, "node-test")
-    assert (result, "nodeTest is not set" in seen) == ("unknown", True)
+def test_doctor_passes_a_node_test_that_is_turned_off(world):
     world.configure(preconditions={"nodeTest": False})
     assert [result for result, _ in rows(world, "node-test")] == ["good"]
 

@@ -43,7 +43,6 @@ def test_note_names_the_server_without_a_bmc_and_leaves_the_setting_off(
     notes = init().stderr
     assert "rebootFreed: true" in " ".join(notes.split())
     assert [name for name in servers if name in notes] == servers[:1]
-    assert "rebootFreed: false" in (folder / "rollout.yaml").read_text()
     assert not load(folder / "rollout.yaml").hosts.reboot_freed
 
 

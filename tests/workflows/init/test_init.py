@@ -165,7 +165,7 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
         ("v1.5", "", "v1.12.6"),
         ("v1.99", "", "v1.12.6"),
         ("v1.13", "", "v1.13.0"),
-        ("v1.5", "Talos (v1.11.3)", "v1.11.3"),
+        ("v1.5", "Talos (v1.11.3)", "v1.12.6"),
         ("v1.13.4", "Talos (v1.12.9)", "v1.13.4"),
     ],
 )
@@ -208,13 +208,22 @@ UNGATEABLE: dict[str, Callable[[Installation], object]] = {
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("reason", UNGATEABLE)
-def test_cluster_that_cannot_be_gated_is_configured_in_watch_mode(
+def test_cluster_that_cannot_be_gated_is_refused_with_what_it_lacks(
     init: Run, cluster: Installation, folder: Path, reason: str
 ) -> None:
     UNGATEABLE[reason](cluster)
-    assert re.search(f"default/homelab: watch mode only: .*{reason}", init().stderr)
-    site = load(folder / "rollout.yaml")
-    assert (len(site.clusters), site.enforced) == (1, ())
+    result = init("--install-crd")
+    assert result.exit_code == Exit.REFUSED
+    assert re.search(f"default/homelab: .*{reason}", result.stderr)
+    assert "enforce: false" in result.stderr
+    assert [path.name for path in folder.iterdir()] == ["config"]
+    assert all(request.startswith("GET ") or "/selfsubjectaccessreviews" in request for request in cluster.seen)
+
+
+def test_offline_init_writes_a_provider_only_if_it_is_given(run: Run, folder: Path) -> None:
+    assert run(*FLAGS, "--site", "new.yaml").exit_code == 0
+    config = yaml.safe_load((folder / "new.yaml").read_text())
+    assert (set(config), set(config["clusters"][0])) == ({"image", "clusters"}, {"name", "namespace", "infrastructure"})
 
 
 def printed_edits(stderr: str) -> list[Any]:

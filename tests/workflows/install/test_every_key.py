@@ -1,4 +1,4 @@
-"""Remove or falsify each key of the config file that `install` writes. None may cost a safeguard in silence."""
+"""Remove or falsify each key that `install` writes, and each safeguard's. None may cost a safeguard in silence."""
 
 import copy
 import json
@@ -20,6 +20,23 @@ from workflows.site import SiteError, load
 
 pytestmark = pytest.mark.thorough
 STORAGE = [{"kind": "cloudnativepg", "disks": "wiped"}]
+PRECONDITIONS = (
+    "references",
+    "hosts",
+    "images",
+    "talosctl",
+    "disruptionBudgets",
+    "localVolumes",
+    "allVolumes",
+    "workloads",
+    "nodeTest",
+)
+SPELLED_OUT = {
+    "enforce": True,
+    "protect": "strict",
+    "tryHooks": True,
+    "preconditions": dict.fromkeys(PRECONDITIONS, True),
+}
 REMOVED = object()
 
 
@@ -69,33 +86,10 @@ def rejected(lab):
     assert lab.run("status").exit_code == Exit.USAGE
 
 
-def rejected_and_missed(lab):
-    rejected(lab)
-    assert lab.verified() == {"safeguard"}
-
-
-def forgotten(key):
-    def verdict(lab):
-        assert lab.status()["safeguards"]["off"] == [key]
-        assert lab.verified() == {"safeguard"}
-
-    return verdict
-
-
 def opt_out(key):
     def verdict(lab):
         assert lab.status()["safeguards"]["off"] == [key]
         assert lab.verified() == set()
-
-    return verdict
-
-
-def opt_in(parameter):
-    def verdict(lab):
-        lab.apply()
-        admission, settings, _ = lab.what_protects()
-        assert admission == lab.safety[0]
-        assert {name for name, _ in settings.items() ^ lab.safety[1].items()} == {parameter}
 
     return verdict
 
@@ -130,58 +124,33 @@ def disks_shown(lab):
     assert lab.status()["safeguards"]["storage"] == ["cloudnativepg (disks kept)"]
 
 
-def node_test_forgotten(lab):
-    opt_in("preconditions")(lab)
-    assert lab.verified() == {"safeguard"}
-
-
 def switch(key):
-    return [(REMOVED, forgotten(key)), (False, opt_out(key))]
+    return [(REMOVED, harmless), (False, opt_out(key))]
 
 
 VERDICTS = {
-    "argo": [(REMOVED, harmless)],
-    "argo.namespace": [(REMOVED, harmless), ("other", harmless)],
     "image": [(REMOVED, rejected)],
     "image.name": [(REMOVED, harmless), ("registry.test/other", harmless)],
     "image.tag": [(REMOVED, rejected), ("2", harmless)],
-    "enforce": [(REMOVED, rejected_and_missed), (False, rejected)],
-    "protect": [*switch("protect"), (True, opt_out("protect: strict"))],
+    "enforce": [(REMOVED, harmless), (False, rejected)],
+    "protect": [*switch("protect"), (True, harmless)],
     "tryHooks": switch("tryHooks"),
-    "stopUntilSubmit": switch("stopUntilSubmit"),
     "syncPeriod": [(REMOVED, harmless), ("10m", harmless)],
-    "preconditions": [(REMOVED, forgotten("preconditions"))],
-    "preconditions.references": switch("preconditions.references"),
+    "preconditions": [(REMOVED, harmless)],
+    **{f"preconditions.{key}": switch(f"preconditions.{key}") for key in PRECONDITIONS},
     "preconditions.localVolumes": [(REMOVED, harmless), (False, rejected)],
-    "preconditions.allVolumes": switch("preconditions.allVolumes"),
     "preconditions.workloads": [(REMOVED, harmless), (False, rejected)],
-    "preconditions.nodeTest": [(REMOVED, node_test_forgotten), (False, opt_in("preconditions"))],
-    "preconditions.hosts": switch("preconditions.hosts"),
-    "preconditions.images": switch("preconditions.images"),
-    "preconditions.talosctl": [(REMOVED, forgotten("preconditions.talosctl"))],
-    "preconditions.talosctl.tag": [(REMOVED, rejected), ("v1.11.0", harmless)],
-    "bundle": [(REMOVED, harmless), (True, harmless)],
     "clusters": [(REMOVED, rejected)],
     "clusters.name": [(REMOVED, rejected), ("other", no_such_cluster)],
     "clusters.namespace": [(REMOVED, harmless), ("other", no_such_cluster)],
     "clusters.controlPlaneProvider": [(REMOVED, harmless), ("kubeadm", gate_down), ("other", gate_down)],
-    "clusters.infrastructure": [(REMOVED, rejected)],
-    "clusters.infrastructure.group": [(REMOVED, harmless), ("infrastructure.example.org", harmless)],
+    "clusters.infrastructure": [(REMOVED, harmless)],
     "clusters.infrastructure.version": [(REMOVED, rejected), ("v1", harmless)],
     "clusters.infrastructure.machines": [(REMOVED, rejected), ("OtherMachine", rejected)],
     "clusters.infrastructure.templates": [(REMOVED, rejected), ("OtherMachineTemplate", rejected)],
     "clusters.storage": [(REMOVED, storage_forgotten), ([], volumes_unguarded)],
     "clusters.storage.kind": [(REMOVED, rejected), ("longhorn", storage_unreadable)],
     "clusters.storage.disks": [(REMOVED, rejected), ("kept", disks_shown)],
-    "clusters.volumes": [(REMOVED, harmless), ([{"driver": "local", "data": "disposable"}], opt_in("volumes"))],
-    "hosts": [(REMOVED, harmless)],
-    "hosts.rebootFreed": [(REMOVED, harmless), (True, opt_in("rebootFreed"))],
-    "remediation": [(REMOVED, harmless)],
-    "remediation.enabled": [(REMOVED, harmless), (True, opt_in("maxRemediations"))],
-    "backstop": [(REMOVED, harmless), (False, harmless)],
-    "events": [(REMOVED, harmless)],
-    "events.enabled": [(REMOVED, harmless), (False, harmless)],
-    "events.eventBus": [(REMOVED, harmless), ("other", harmless)],
 }
 WITH_KUBEADM = {
     "clusters.controlPlaneProvider": [(REMOVED, rejected), ("talos-community", gate_down)],
@@ -220,7 +189,7 @@ def test_no_key_costs_a_safeguard_in_silence(run, install, cluster, folder, monk
     assert install("--no-apply", "--yes").exit_code == 0
     shutil.rmtree("overlay")
     file = folder / "rollout.yaml"
-    config = yaml.safe_load(file.read_text())
+    config = yaml.safe_load(file.read_text()) | SPELLED_OUT
     config["clusters"][0]["storage"] = STORAGE
     file.write_text(yaml.safe_dump(config))
     (folder / "cluster.yaml").write_text(yaml.safe_dump_all(cluster.in_git()))

@@ -25,6 +25,11 @@ def running(cluster: Installation, **versions: str) -> None:
         container["image"] = f"{container['image'].rpartition(':')[0]}:v{version}"
 
 
+def add_keys(lines: str) -> None:
+    config = Path("rollout.yaml")
+    config.write_text(f"{config.read_text()}{lines}\n")
+
+
 def assert_in_order(text: str) -> None:
     steps = ("capi-rollout plan", "--core cluster-api:", "from 4.0.0 to 4.0.10", "--control-plane talos:v0.5.13")
     places = [text.rindex(step) for step in steps]
@@ -68,14 +73,25 @@ def test_each_old_controller_is_refused_with_the_nearest_supported_release(
     assert advice in result.stderr
 
 
-def test_old_provider_alone_gives_watch_mode_and_the_way_to_a_gate(
+def test_old_provider_alone_is_refused_with_the_way_to_a_gate(
+    install: Run, cluster: Installation, folder: Path
+) -> None:
+    running(cluster, cacppt="0.5.12")
+    result = install("--no-apply", "--yes")
+    assert result.exit_code == Exit.REFUSED
+    assert "--control-plane talos:v0.5.13" in result.stderr
+    assert [path.name for path in folder.iterdir()] == ["config"]
+
+
+def test_watch_mode_that_the_user_has_chosen_works_with_an_old_provider(
     run: Run, install: Run, cluster: Installation
 ) -> None:
+    run("init", *IMAGE)
+    add_keys("enforce: false")
     running(cluster, cacppt="0.5.12")
     result = install("--no-apply", "--yes")
     assert result.exit_code == 0
     assert "To gate the clusters" in result.stderr.partition("[1/")[0]
-    assert not load("rollout.yaml").enforced
     rows = json.loads(run("doctor", "-o", "json").stdout)["checks"]
     assert [row["result"] for row in rows if row["check"] == "gate-provider"] == ["unknown"]
 
@@ -184,34 +200,15 @@ def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, in
 @pytest.mark.parametrize("command", ["init", "install --no-apply --no-connect --yes"])
 def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, folder, command):
     output = run(*command.split(), "--image", "registry.test/lab/guards:1").stderr
-    assert (output.count("backstop: continue"), output.count("nobody would be notified")) == (1, 1)
+    assert (output.count("the backstop starts a run"), output.count("nobody would be notified")) == (1, 1)
     assert command == "init" or "without backstopPing, nobody is notified if Argo" in output
-    config = (folder / "rollout.yaml").read_text()
-    assert "\nbackstop: continue" in config
-    assert "\n# notify:" in config
+    assert load(folder / "rollout.yaml").backstop_mode == "continue"
 
 
-@pytest.mark.thorough
-def test_only_a_new_config_gets_the_wait_for_workloads(install):
-    assert install("--no-apply", "--yes").exit_code == 0
-    config = Path("rollout.yaml")
-    assert load(config).preconditions.workloads
-
-    lines = config.read_text().splitlines(keepends=True)
-    earlier = "".join(line for line in lines if not line.startswith(("  workloads:", "  nodeTest:")))
-    config.write_text(earlier)
-    assert install("--no-apply", "--yes").exit_code == 0
-    assert config.read_text() == earlier
-    assert not load(config).preconditions.workloads
-
-
-def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_it_lacks(run, install):
+def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_are_off(run, install):
     run("init", *IMAGE)
     assert "safeguards that are off" not in install("--no-apply").stderr
-    config = Path("rollout.yaml")
-    config.write_text(config.read_text().replace("nodeTest: true", "nodeTest: false"))
-    assert "safeguards that are off" not in install("--no-apply").stderr
-    config.write_text(config.read_text().replace("workloads: true", "workloads: false"))
+    add_keys("preconditions: {workloads: false}")
     assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr
 
 
@@ -222,7 +219,7 @@ def test_no_apply_says_what_is_gated(run: Run, install: Run, cluster: Installati
     policies = Path("overlay/management/capi-rollout/gate-policy.yaml").read_text()
     config = Path("rollout.yaml")
     enforced = config.read_text()
-    config.write_text(enforced.replace("enforce: true", "enforce: false").replace("protect: strict", "protect: false"))
+    add_keys("enforce: false")
     assert "gates nothing (watch mode)" in install("--no-apply", "--yes").stderr
 
     config.write_text(enforced)
@@ -235,9 +232,8 @@ def test_status_misses_the_host_check_only_for_a_provider_that_has_one(
     run: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch, kind: str, off: list[str]
 ) -> None:
     run("init", *IMAGE)
-    config = Path("rollout.yaml")
-    config.write_text(config.read_text().replace("hosts: true", "hosts: false"))
-    cluster.apply(load(config))
+    add_keys("preconditions: {hosts: false}")
+    cluster.apply(load("rollout.yaml"))
     inventory = {("infrastructure.cluster.x-k8s.io", f"{kind}Template"): None}
     monkeypatch.setattr("workflows.live.output.status_builder.INVENTORY_READERS", inventory)
     assert json.loads(run("status", "-o", "json").stdout)["safeguards"]["off"] == off

@@ -85,7 +85,7 @@ def test_install_warns_of_replaced_machines_before_it_asks(install):
     pool = {"replicas": 3, "machineTemplate": "metal", "version": "v1.35.0", "talosVersion": "v1.12"}
     control_plane, workers = json.dumps(pool | {"name": "homelab-cp"}), json.dumps([pool | {"name": "homelab-workers"}])
     keys = f"    overlay: homelab\n    controlPlane: {control_plane}\n    workers: {workers}\n"
-    config.write_text(config.read_text().replace("    storage:  ", f"{keys}    storage:  "))
+    config.write_text(config.read_text() + keys)
     result = install("--yes")
     assert result.exit_code == 0, result.stderr
     assert "install the gate first" in result.stderr

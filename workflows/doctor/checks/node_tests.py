@@ -22,10 +22,6 @@ def check_node_tests(facts: DoctorFacts) -> Iterator[ResultRow]:
     site = facts.site
     if not site.enforced:
         yield good("not needed: no cluster is in enforce mode")
-    elif "node_test" not in site.preconditions.model_fields_set:
-        effect = "a new Node whose pod network or DNS is broken lets the rollout continue"
-        advice = "set preconditions.nodeTest: true in rollout.yaml,\nthen run `capi-rollout install`"
-        yield warning_row(f"preconditions.nodeTest is not set, so {effect} (docs/workloads.md)", advice)
     elif not site.preconditions.node_test:
         yield good("not enabled: preconditions.nodeTest is false")
 

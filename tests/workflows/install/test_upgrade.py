@@ -1,0 +1,121 @@
+"""`export` and `install` say once what a config file gains from the safe defaults, and `install` gates first."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION
+from workflows.install import manifests
+from workflows.manifests.argocd import PATCH_COMMAND
+from workflows.site import load
+from workflows.yamls.header import TEMPLATE_PATH
+
+pytestmark = pytest.mark.thorough
+SIDERO = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+CONFIG = {
+    "image": {"name": "registry.test/lab/guards", "tag": "1"},
+    "clusters": [{"name": "homelab", "infrastructure": SIDERO}],
+}
+NEWS = "you gain"
+GAINS = ("enforce: false", "protect: false", "tryHooks: false", "backstop: false", "disruptionBudgets", "stop")
+NEEDS = ("capi-rollout connect", "registries", "siderolabs/talosctl", "library/python", "CRD", "host-power")
+
+
+def configure(**keys):
+    Path("rollout.yaml").write_text(yaml.safe_dump(CONFIG | keys))
+
+
+def export_without_safe_defaults(run, **keys):
+    """Leave an overlay in watch mode whose template has no mark, and a config file with these keys."""
+    configure(enforce=False, backstop=False)
+    assert run("export").exit_code == 0
+    template = Path(TEMPLATE_PATH)
+    template.write_text(template.read_text().replace(SAFE_DEFAULTS_ANNOTATION, "other"))
+    configure(**keys)
+
+
+def test_export_lists_gains_and_needs_until_it_has_written_the_overlay(run, cluster):
+    export_without_safe_defaults(run, remediation={"enabled": True})
+    checked = run("export", "--check", "-o", "json")
+    assert NEWS in checked.stderr
+    assert json.loads(checked.stdout)["changes"]
+
+    output = run("export").stderr
+    assert [part for part in (*GAINS, *NEEDS, "reboot-delete") if part not in output] == []
+    assert [output.count(part) for part in (NEWS, PATCH_COMMAND, "capi-rollout connect")] == [1, 1, 1]
+
+    assert "connect" not in run("export").stderr
+    configure(soak="10m")
+    later = run("export").stderr
+    assert (NEWS in later, PATCH_COMMAND in later) == (False, False)
+
+
+def test_first_export_gains_nothing_but_names_the_health_patch(run, cluster):
+    configure()
+    output = run("export").stderr
+    assert (NEWS in output, PATCH_COMMAND in output) == (False, True)
+
+
+def test_keys_that_the_file_sets_are_no_gain(run, cluster):
+    export_without_safe_defaults(run, enforce=True, tryHooks=False, preconditions={"images": True, "nodeTest": False})
+    output = run("export").stderr
+    assert "disruptionBudgets" in output
+    assert [
+        part for part in ("enforce: false", "tryHooks: false", "registries", "library/python") if part in output
+    ] == []
+
+
+def test_watch_mode_without_a_backstop_gains_nothing(run, cluster):
+    export_without_safe_defaults(run, enforce=False, backstop=False)
+    assert NEWS not in run("export").stderr
+
+
+def test_install_says_it_once_for_the_overlay_and_the_installation(run, install, cluster):
+    export_without_safe_defaults(run)
+    cluster.apply(load("rollout.yaml"))
+    del cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")["metadata"]["annotations"]
+    for _ in ("both are outdated", "only the installation is"):
+        output = install("--no-apply", "--yes").stderr
+        assert (output.count(NEWS), output.count(PATCH_COMMAND)) == (1, 1)
+
+    cluster.apply(load("rollout.yaml"))
+    assert NEWS not in install("--no-apply", "--yes").stderr
+
+
+def test_both_commands_say_that_the_other_stop_rule_is_ignored(run, install):
+    configure(stopUntilSubmit=False)
+    for output in (run("export").stderr, install("--no-apply", "--yes").stderr):
+        assert output.count("stopUntilSubmit") == 1
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_nothing_that_starts_a_run_is_applied_before_the_gate(install, cluster, monkeypatch, fails):
+    configure(bundle=True)
+    applied = []
+
+    def kubectl(arguments, stdin=""):
+        if "kustomize" in arguments:
+            files = sorted(Path("overlay/management").glob("*/*.yaml"))
+            documents = [each for file in files for each in yaml.safe_load_all(file.read_text()) if "metadata" in each]
+            return yaml.safe_dump_all(documents)
+        applied.append([each["kind"] for each in yaml.safe_load_all(stdin)])
+        if fails:
+            raise manifests.CommandError(manifests.Exit.REFUSED, "kubectl failed")
+        return ""
+
+    monkeypatch.setattr(shutil, "which", {"kubectl": "kubectl"}.get)
+    monkeypatch.setattr(manifests, "_run_kubectl", kubectl)
+    monkeypatch.setattr(manifests.objects, "list_exported", lambda _: [])
+    monkeypatch.setattr(manifests.management, "install_permit_crd", lambda _: applied.append(["CRD"]))
+    monkeypatch.setattr("workflows.install.command._run_doctor", lambda *_: None)
+    assert (install("--yes", "--no-sync-period").exit_code != 0) is fails
+
+    crd, gate, *others = applied
+    assert [*crd, *dict.fromkeys(gate)] == [
+        "CRD", "RolloutPermit", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
+    ]  # fmt: skip
+    assert [{"Sensor", "CronWorkflow"} <= set(kinds) for kinds in others] == ([] if fails else [True])
+    assert not [request for request in cluster.seen if request.startswith("POST") and "/workflows" in request]
