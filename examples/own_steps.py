@@ -4,11 +4,7 @@
 
 This prints the orchestrator's own WorkflowTemplate, so triggered and manual runs execute the hooks. It needs the
 ServiceAccount of the hooks too: to write all manifests, call `workflows.export(with_own_steps(site), ".")` instead.
-
-Hooks need enforce mode. In watch mode Cluster API starts at the commit, and waits for no step.
 """
-
-import sys
 
 import yaml
 from hera.workflows import Container, ExistingVolume, SecretVolume, script
@@ -47,9 +43,5 @@ def with_own_steps(site: Site) -> Site:
 
 
 if __name__ == "__main__":
-    site = Site.load("rollout.yaml")
-    if site.enforced:
-        site = with_own_steps(site)
-    else:
-        print("Hooks need enforce mode: set `enforce: true`. This template has none.", file=sys.stderr)
+    site = with_own_steps(Site.load("rollout.yaml"))
     print(yaml.safe_dump(workflow_template(site), sort_keys=False))

@@ -4,10 +4,6 @@ image:                           # replace it with your own: docs/install.md
   name: registry.example.org/capi-rollout/guards
   tag: "0.2.0"
 
-enforce: true
-protect: strict
-tryHooks: true
-stopUntilSubmit: true
 bundle: true
 syncPeriod: 1m                   # what `capi-rollout install` sets on Cluster API's controllers
 
@@ -16,15 +12,6 @@ hosts:
 
 storage:
   - {kind: linstor, disks: wiped}
-
-preconditions:
-  references: true
-  localVolumes: true
-  allVolumes: true
-  workloads: true
-  nodeTest: true
-  images: true
-  talosctl: {tag: v1.12.6}
 
 defaults:
   version: v1.35.4
@@ -49,7 +36,6 @@ x-worker: &worker
 
 clusters:
   - name: homelab
-    namespace: default
     overlay: homelab
     infrastructure: {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
     controlPlane:

@@ -1,6 +1,5 @@
 """The examples run as their docstrings describe, and their output matches the golden files."""
 
-import os
 import re
 import subprocess
 import sys
@@ -14,7 +13,7 @@ import yaml
 
 import workflows
 from tests.compat.programs import own_steps as earlier
-from workflows import Site, workflow_template
+from workflows import Site
 
 GOLDEN = Path(__file__).with_name("examples")
 
@@ -45,19 +44,6 @@ def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_work
     hooks = [each["name"] for each in built["spec"]["templates"] if each["name"].startswith("hook-")]
     assert hooks == ["hook-before-rollout-own-etcd-snapshot", "hook-after-machine-own-storage"]
     assert built["metadata"] == template["metadata"]
-
-
-@pytest.mark.thorough
-def test_example_script_that_adds_hooks_skips_them_with_a_warning_in_watch_mode(
-    repository: Path, tmp_path: Path
-) -> None:
-    site = yaml.safe_load((repository / "tests/support/defaults/rollout.yaml").read_text()) | {"enforce": False}
-    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(site))
-    command = [sys.executable, str(repository / "examples/own_steps.py")]
-    environment = os.environ | {"PYTHONPATH": str(repository)}
-    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True)
-    assert "Hooks need enforce mode" in done.stderr
-    assert yaml.safe_load(done.stdout) == workflow_template(tmp_path / "rollout.yaml")
 
 
 @pytest.mark.thorough
