@@ -93,7 +93,7 @@ class Cluster:
         default settings apply.
 
         Args:
-            cluster: `NAMESPACE/NAME`, or `NAME` for a cluster in `default` or in enforce mode.
+            cluster: `NAMESPACE/NAME`, or `NAME` for a cluster in `default` or in the config file.
             workflow_namespace: The namespace of the WorkflowTemplate. Default: the pod's, or else `argo`.
             kubeconfig: The kubeconfig of the management cluster.
             context: Its context.
@@ -123,7 +123,7 @@ class Cluster:
     ) -> "Cluster":
         """Return a recorded cluster. Nothing is contacted, and no time passes in it.
 
-        It is in enforce mode if its RolloutPermit is among the objects. If the WorkflowTemplate is, its settings apply.
+        It has the gate if its RolloutPermit is among the objects. If the WorkflowTemplate is, its settings apply.
 
         Args:
             objects: The parsed output of `kubectl get cluster-api -o json`, or a list of such outputs or of objects.

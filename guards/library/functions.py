@@ -29,7 +29,7 @@ from guards.probes.prober import Prober
 from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.messages.text import short_repr
-from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, parse_probes
 
 _POLL_INTERVAL = timedelta(seconds=10)
 
@@ -206,4 +206,8 @@ def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
     checks = dict.fromkeys(f"check {check.name}" for check in decode_checks(parameters.checks))  # without duplicates
     enabled_probes = parse_probes(parameters.preconditions)
     probes = [f"precondition {probe}" for probe in enabled_probes if probe is not Probe.REFERENCES]
+    if parameters.compares_workloads:
+        probes.append(f"precondition {WORKLOADS_ENTRY}")
+    if parameters.tests_nodes:
+        probes.append(f"precondition {NODE_TEST_ENTRY}")
     return ("admission policy", "heartbeats", *checks, *probes)

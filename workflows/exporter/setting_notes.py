@@ -30,7 +30,7 @@ def collect_setting_notes(site: Site) -> Iterator[str]:
     yield from _worker_order_notes(site)
     yield from _exemption_typo_notes(site)
     yield from _ineffective_setting_notes(site)
-    yield from _manual_start_notes(site)
+    yield from manual_start_notes(site)
     yield from _late_stuck_after_notes(site)
     yield from _storage_conflict_warnings(site)
     yield from _ignored_storage_warnings(site)
@@ -100,7 +100,7 @@ def _ineffective_setting_notes(site: Site) -> Iterator[str]:
     yield from _unmatched_waiver_notes(site)
 
 
-def _manual_start_notes(site: Site) -> Iterator[str]:
+def manual_start_notes(site: Site) -> Iterator[str]:
     """Yield a note if nothing starts runs, unless `trigger: false` on every cluster says that nothing should."""
     if site.events.enabled or site.backstop_starts_runs or not any(cluster.trigger for cluster in site.clusters):
         return

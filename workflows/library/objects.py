@@ -54,7 +54,7 @@ def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate
     """Return the `backstop` job's WorkflowTemplate and CronWorkflow as new Hera objects.
 
     This periodic job starts the runs that Argo Events failed to trigger because an event was lost. Its ServiceAccount
-    is exported only if `backstop` is set in the config file.
+    is exported unless the config file has `backstop: false`.
     """
     site = as_site(site)
     workflow_template = _to_hera_object(WorkflowTemplate, backstop.workflow_template(site))

@@ -116,7 +116,7 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         _require_enforced_namespace(site, cluster)
     elif key not in map(_cluster_key, site.enforced):
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
-        raise RunError(f"{cause}. Next: set enforce: true")
+        raise RunError(f"{cause}. Next: remove enforce: false")
     return models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=key)])
 
 
@@ -209,7 +209,7 @@ def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> It
         if not site.enforces(cluster):
             yield (
                 f"cluster {key} is in watch mode, so a change rolls out without waiting for this Workflow. "
-                "Next: set enforce: true and trigger: false on the cluster, then capi-rollout install"
+                "Next: remove enforce: false, set trigger: false on the cluster, then capi-rollout install"
             )
         elif not cluster.trigger:
             continue  # no run starts by itself

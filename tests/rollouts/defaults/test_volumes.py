@@ -10,7 +10,9 @@ from tests.support.connect.sites import site
 from tests.support.connect.volumes import NFS, printed_lines
 from tests.support.plan.live import Live
 from tests.support.rollouts.harness import CP
+from tests.support.site import only
 from tests.support.storage.cloudnativepg import World, on, serve
+from workflows import Site
 
 pytestmark = pytest.mark.thorough
 
@@ -31,7 +33,7 @@ def lab():
 
 
 def settings(preconditions=ALL, **keys):
-    values = site(preconditions=preconditions, **keys).parameters_of("default", "homelab")
+    values = site(preconditions=only(**preconditions), **keys).parameters_of("default", "homelab")
     return {name: values.get(name) for name in ("preconditions", "allVolumes", "volumes", "waive")}
 
 
@@ -55,13 +57,25 @@ def test_unknown_driver_holds_until_the_printed_line_is_added(world, lab):
     assert lab.grants
 
 
-def test_earlier_config_only_warns_of_an_unknown_driver(world, lab):
+def test_shortest_config_keeps_the_machine_that_has_the_only_copy_of_a_volume(world, lab):
+    """The simulated cluster serves only what the probe of volumes reads, so the run has no other probe."""
+    values = Site.model_validate({"image": {"tag": "1"}, "clusters": [{"name": "homelab"}]}).parameters_of(
+        "default", "homelab"
+    )
+    probes = ",".join(entry for entry in values["preconditions"].split(",") if entry == "localVolumes")
+    world.claim("data", {"local": {}} | on("w-1"))
+    run = lab.run(600, enforce=values["enforce"], preconditions=probes, allVolumes=values["allVolumes"])
+    assert_held(run)
+    assert lab.removed == []
+
+
+def test_config_without_all_volumes_only_warns_of_an_unknown_driver(world, lab):
     world.claim("data", UNKNOWN)
     assert attempt(lab, LOCAL).logged(RULE)
     assert lab.grants
 
 
-def test_check_without_a_line_excuses_only_an_earlier_config(world, lab):
+def test_check_without_a_line_excuses_only_a_config_without_all_volumes(world, lab):
     world.claim("data", LONGHORN)
     assert_held(attempt(lab, LOCAL))
     lab.check()

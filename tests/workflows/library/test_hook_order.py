@@ -55,7 +55,7 @@ def test_drill_calls_a_marked_hook_after_the_storage_step(config):
     templates = trials.build_templates(config, hooks.build_templates(config), drill=True)
     (dag,) = [template["dag"] for template in templates if "dag" in template]
     tasks = {task["name"].removeprefix("after-machine-"): task for task in dag["tasks"]}
-    assert list(tasks) == ["before-machine-storage-rook", *ORDER]
+    assert list(tasks) == ["before-machine-storage-rook", *ORDER, "talosctl"]
     assert tasks["smoke"]["depends"].startswith("(after-machine-storage-rook.Succeeded ||")
     assert "depends" not in tasks["label"]
 

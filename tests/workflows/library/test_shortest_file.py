@@ -7,6 +7,7 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+import guards
 from workflows import Fault, Site, simulate
 from workflows.cli import app
 
@@ -16,7 +17,6 @@ SHORTEST = """\
 image: {name: registry.lab.internal/guards, tag: "0.2.0"}
 clusters:
   - name: lab
-    infrastructure: {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
 """
 
 
@@ -87,3 +87,9 @@ def test_shortest_snapshot_has_the_safeguards(tmp_path: Path) -> None:
     snapshot = tmp_path / "snapshot.yaml"
     snapshot.write_text("{cluster: lab, controlPlane: {name: cp}, workers: [{name: w, replicas: 2}]}")
     assert safeguards(rehearsed("--snapshot", snapshot)) == (True, True)
+
+
+def test_guards_name_the_safeguards_that_only_a_run_evaluates(file: Path) -> None:
+    run = simulate(file, changed=[])
+    left_out = guards.wait_until_settled(run.moments[-1].cluster).not_checked
+    assert "precondition workloads" in left_out

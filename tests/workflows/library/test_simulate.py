@@ -8,6 +8,7 @@ import yaml
 from typer.testing import CliRunner
 
 import guards
+from tests.support.site import only
 from workflows import Fault, RunError, Site, evaluate_check, export, simulate
 from workflows.cli import app
 
@@ -24,7 +25,7 @@ def site(tmp_path, monkeypatch):
 
     def write(cluster=None, **keys):
         clusters = [{"name": "lab", "infrastructure": METAL} | (cluster or {})]
-        config = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.0"}, "enforce": True, "clusters": clusters}
+        config = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.0"}, "clusters": clusters}
         (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config | keys))
         return tmp_path / "rollout.yaml"
 
@@ -140,12 +141,12 @@ def test_approval_is_listed_if_the_simulation_gives_it(site, approve_after):
         ),
         ({"hosts": {"rebootFreed": True}}, ["Talos credential"]),
         ({"remediation": {"enabled": True}}, ["BMC", "Talos credential"]),
-        ({"preconditions": {"workloads": True}}, ["connect", "BMC"]),
+        ({"preconditions": only(workloads=True)}, ["connect", "BMC"]),
         ({"checks": CHECKS}, ["connect", "BMC"]),
     ],
 )
 def test_preparations_that_need_a_person_are_listed(site, config, expected):
-    run = simulate(site(**config), changed=[])
+    run = simulate(site(**{"preconditions": only()} | config), changed=[])
     assert [word for word in ("connect", "BMC", "Talos credential") if listed(run, word)] == expected
 
 
@@ -226,8 +227,17 @@ def test_two_dead_machines_end_a_waiting_run(site):
 @pytest.mark.parametrize("enabled", [False, True])
 def test_parameter_alone_enables_no_remediation(site, enabled):
     config = site(remediation={"enabled": enabled})
-    run = simulate(config, "lab", {"maxRemediations": 2}, faults=[Fault.never_boots("web-1")], **ONE)
+    parameters = {"maxRemediations": 2, "remediate": "reboot-delete"}
+    run = simulate(config, "lab", parameters, faults=[Fault.never_boots("web-1")], **ONE)
     assert run.succeeded is enabled, run.log
+
+
+def test_remediation_only_reboots_unless_the_file_asks_for_more(site):
+    enabled, faults = {"enabled": True}, [Fault.never_boots("web-1")]
+    run = simulate(site(remediation=enabled), faults=faults, **ONE)
+    assert (run.outcome, run.replaced, rules(run)[0]) == ("failed", ("web-1",), "R-ladder")
+    assert "remediate: reboot-delete" in run.message
+    assert simulate(site(remediation=enabled, parameters={"remediate": "reboot-delete"}), faults=faults, **ONE)
 
 
 @pytest.mark.parametrize(
@@ -361,7 +371,7 @@ def test_broken_daemon_set_costs_one_machine(site, changed, first):
     assert "CrashLoopBackOff" in run.message
 
 
-@pytest.mark.parametrize("preconditions", [{}, WORKLOADS | {"waive": ["workload/simulated/node-driver"]}])
+@pytest.mark.parametrize("preconditions", [only(), WORKLOADS | {"waive": ["workload/simulated/node-driver"]}])
 def test_broken_daemon_set_that_nothing_compares_costs_every_machine(site, preconditions):
     run = simulate(site(preconditions=preconditions), faults=[Fault.broken_daemon_set()], **TWO)
     assert (run.outcome, run.replaced) == ("succeeded", ("web-1", "web-2"))

@@ -10,6 +10,7 @@ from guards.flags import read_parameters
 from guards.kube.argo.applied import read_installed_parameters
 from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Parameters
 from guards.shared.check_specs import decode_checks
+from tests.support.site import only_line
 from workflows import simulate, workflow_template
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
 from workflows.rehearse.blueprint import Blueprint, blueprint_from_site, read_snapshot, write_snapshot
@@ -127,7 +128,7 @@ def test_snapshot_keeps_the_parameters_that_name_no_host_or_secret(real: Paramet
 
 @pytest.mark.parametrize("mode", ["enforce: false", ""], ids=["watch", "enforce"])
 def test_rehearsal_ends_at_the_deadline_of_the_config_or_the_template(mode: str) -> None:
-    site = config(MINIMAL + mode)
+    site = config(MINIMAL + only_line() + mode)  # a wait for workloads does not count as active time
     rehearsal = perform(prepared(blueprint_of(site)))
     assert (rehearsal.exit, rehearsal.simulated_seconds // 60) == (4, 30)
 

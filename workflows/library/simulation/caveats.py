@@ -130,6 +130,7 @@ def _check_export(site: Site, root: Path) -> list[str]:
     from workflows.exporter import HandWritten, OtherImage, Unreadable, export
     from workflows.exporter.gate_notes import crd_install_note
     from workflows.exporter.hand_written import kustomization_notes, read_kustomizations
+    from workflows.exporter.setting_notes import manual_start_notes
 
     try:
         exported = export(site, root, check=True)
@@ -138,6 +139,7 @@ def _check_export(site: Site, root: Path) -> list[str]:
 
     required_edits = [todo.text().rstrip() for todo in exported.todos]
     routine_advice = {crd_install_note(root), *kustomization_notes(site, read_kustomizations(site, root))}
+    routine_advice.update(manual_start_notes(site))  # `why_submit_is_needed` covers them
     messages = []
     for note in (*required_edits, *exported.notes, *exported.placeholder.splitlines()):
         is_skipped_check = note.startswith("not checked:")
