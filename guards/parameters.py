@@ -246,7 +246,7 @@ class Parameters(BaseModel):
     )
     enforce: Switch = template_field("false", description="Grant permits for the Cluster's admission gate.")
     control_plane_provider: Name = template_field(
-        "talos", description="The controlPlaneProvider that the Cluster's RBAC, trigger and gate were exported for."
+        "any", description="The controlPlaneProvider that the Cluster's RBAC and gate were exported for, or any."
     )
     worker_order: PoolNames = template_field(
         "", description="Comma-separated MachineDeployments in rollout order. Others follow by name."

@@ -49,8 +49,7 @@ def _disabled_preconditions(parameters: Parameters, *, can_check_hosts: bool) ->
     probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.DISRUPTION_BUDGETS, Probe.LOCAL_VOLUMES]
     if not can_check_hosts:
         probes.remove(Probe.HOSTS)
-    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
-    if adapter and adapter.uses_talos:
+    if any(adapter.uses_talos for adapter in registry.covered_adapters(parameters.control_plane_provider)):
         probes.append(Probe.TALOSCTL)
 
     keys = [f"preconditions.{probe}" for probe in probes if probe not in enabled]

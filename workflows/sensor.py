@@ -227,7 +227,7 @@ def _list_watched_events(site: Site) -> _WatchedEvents:
     namespaces = site.namespaces
     for namespace in namespaces:
         suffix = "" if len(namespaces) == 1 else f"-{namespace}"
-        for adapter in site.adapters_in(namespace):
+        for adapter in site.watched_adapters_in(namespace):
             watched_events[f"{adapter.event}-upsert{suffix}"] = (namespace, adapter)
     return watched_events
 

@@ -125,13 +125,13 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
     UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
-    if template_ref.group != BOOTSTRAP_GROUP:
+    if template_ref == context.infrastructure_ref_of(pool):
         status = Status.UNKNOWN
         template_kind = context.cluster.discovered(template_ref.group, template_ref.kind)
         fix = infrastructure_advice(
             infrastructure_kind(template_ref.kind, template_ref.group, template_kind.versions[0])
         )
-    elif _is_of_configured_provider(context, template_ref):
+    elif template_ref.group != BOOTSTRAP_GROUP or _is_of_configured_provider(context, template_ref):
         status = Status.UNKNOWN
         fix = "run capi-rollout export, and sync"
     else:
@@ -144,8 +144,8 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
 
 
 def _is_of_configured_provider(context: ProbeContext, template_ref: Reference) -> bool:
-    adapter = registry.adapter_for_provider(context.parameters.control_plane_provider)
-    return adapter is not None and template_ref.kind == adapter.bootstrap_template.name
+    adapters = registry.covered_adapters(context.parameters.control_plane_provider)
+    return any(template_ref.kind == adapter.bootstrap_template.name for adapter in adapters)
 
 
 def _template_outcome(

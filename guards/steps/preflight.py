@@ -28,6 +28,7 @@ from guards.core.verdict import Decision, Finding, Result
 from guards.drill.calls import build_trial_call
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.kube.capi.provider import with_detected_provider
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_str
 from guards.kube.lease.holder import FINISHED_PHASES
@@ -166,7 +167,8 @@ def _refuse_if_gate_is_inactive(environment: Environment, poll: Poll, result: Re
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
-    problem = gate_inactive_reason(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
+    parameters = with_detected_provider(poll.parameters, poll.snapshot)
+    problem = gate_inactive_reason(environment.cluster, environment.clock, parameters, tries=GATE_TRIES)
     return refuse_without_gate(poll, problem) if problem else result
 
 

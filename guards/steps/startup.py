@@ -5,7 +5,7 @@ start. It then takes the first snapshot, and reads what the run has saved before
 Lease and from the run's Workflow.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -29,6 +29,7 @@ from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.step_results import was_retried
 from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.fields import get_str
@@ -121,19 +122,22 @@ def require_permissions(
 def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[str]:
     """Return the RBAC read permissions that the step needs but lacks.
 
-    Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
-    control plane.
+    Of the kinds of control-plane providers, only those that this Cluster uses are required.
     """
-    adapter = registry.adapter_for_provider(parameters.control_plane_provider)
+    adapters = registry.covered_adapters(parameters.control_plane_provider)
     namespace = parameters.cluster_namespace
-    provider_kinds = adapter.kinds if adapter else ()
-    missing = missing_permissions(cluster, used_kinds(parameters, provider_kinds), namespace)
-    if missing and adapter:
+
+    def missing_with(candidates: Sequence[Adapter]) -> list[str]:
+        provider_kinds = candidates[0].kinds if candidates else ()
+        return missing_permissions(cluster, used_kinds(parameters, provider_kinds), namespace)
+
+    missing = missing_with(adapters)
+    if missing and adapters:
         with suppress(Forbidden, NotFound):
             cluster_object = cluster.get(CLUSTER, namespace, parameters.cluster_name)
             actual_kind = get_str(cluster_object, "spec", "controlPlaneRef", "kind")
-            if actual_kind != adapter.kind.name:
-                return missing_permissions(cluster, used_kinds(parameters, provider=()), namespace)
+            if actual_kind != adapters[0].kind.name:
+                return missing_with([adapter for adapter in adapters if adapter.kind.name == actual_kind])
     return missing
 
 

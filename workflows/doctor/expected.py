@@ -166,7 +166,7 @@ def _service_accounts(site: Site) -> Iterator[ObjectKey]:
     for account in required_accounts(site):
         yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
     for cluster in site.enforced:
-        if provider_account := site.service_account_of(cluster):
+        for provider_account in site.gated_accounts_of(cluster).values():
             namespace, _, name = provider_account.partition("/")
             yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
 

@@ -1,12 +1,14 @@
 """The cluster data that `doctor` collects. Accessing data that could not be read raises the original KubeError."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 from typing import TypeVar
 
-from guards.kube.access import Kind
+from guards.kube.access import CLUSTER, Kind
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_str
@@ -63,9 +65,30 @@ class DoctorFacts:
 
     @property
     def adapters(self) -> tuple[Adapter, ...]:
-        """The control-plane adapters of the configured providers."""
-        adapters = [self.site.adapter_of(cluster) for cluster in self.site.clusters]
-        return tuple(adapter for adapter in dict.fromkeys(adapters) if adapter)
+        """The control-plane adapters of the clusters' providers."""
+        return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.site.clusters))))
+
+    def adapter_of(self, cluster: Cluster) -> Adapter | None:
+        """Return the adapter of the provider that the config names for a cluster, or else of the one that it has."""
+        if not self.site.names_provider(cluster):
+            with suppress(KubeError):  # the check of the Clusters reports it
+                if self.get(CLUSTER, cluster.namespace, cluster.name):
+                    return self.live_adapter_of(cluster)
+        return self.site.adapter_of(cluster)
+
+    def live_adapter_of(self, cluster: Cluster) -> Adapter | None:
+        """Return the adapter for the kind of control plane that the Cluster has, or None if that is unsupported."""
+
+        def require_served(adapter: Adapter) -> Adapter:
+            self.list_objects(adapter.kind, cluster.namespace)  # raises NotServed
+            return adapter
+
+        live_cluster = self.get(CLUSTER, cluster.namespace, cluster.name) or {}
+        adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
+        if not adapters:
+            return None
+        # Several providers can share a kind's name. Use the first whose API the management cluster serves.
+        return registry.request_first_served(adapters, require_served)
 
     def self_managed_cluster(self) -> Cluster | None:
         """Return the configured cluster to which the management cluster's own Nodes belong."""

@@ -20,10 +20,9 @@ from guards.kube.fields import get_label
 from guards.kube.permits import read_gate
 from guards.kube.policy_probe import probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
-from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from workflows.gate.opening import OverridePlan
-from workflows.live.gate import MAX_PROBE_ATTEMPTS
+from workflows.live.gate import MAX_PROBE_ATTEMPTS, is_gated_at_delete
 from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.terminal.problem import CommandError
 
@@ -50,7 +49,7 @@ def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, overrid
     policy = probe_enforcement(cluster, clock, gate)
     if policy.no_expiry_reason:
         return f"{policy.no_expiry_reason}. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
-    if policy.gates_delete and override_plan.pool.scope is Scope.CONTROL_PLANE:
+    if policy.gates_delete and is_gated_at_delete(override_plan.pool):
         cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
         return f"{cause}. Next: {_CLOSE_BY_HAND}"
     return None

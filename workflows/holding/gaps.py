@@ -57,21 +57,32 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
 def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of a control plane: first a wrongly configured provider, then one of the provider itself."""
     candidates = pool.providers or (registry.OTHER_PROVIDER,)
+    fitting = (*candidates, registry.ANY_PROVIDER) if pool.providers else candidates
     for provider in evidence.configured_providers:
-        if provider in candidates:
+        if provider in fitting:
             continue
-        is_config_file_right = evidence.configured_providers[0] in candidates
+        is_config_file_right = evidence.configured_providers[0] in fitting
         if is_config_file_right:  # only the WorkflowTemplate is out of date
             return GateGap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
+        if provider == registry.ANY_PROVIDER:
+            cause = "its kind is not supported"
         return GateGap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {APPLY_HINT}")
 
     if not pool.providers:
         return GateGap(pool, "its kind is not supported")
 
+    return _gap_under_every_provider(pool, _possible_providers(pool, evidence), evidence)
+
+
+def _possible_providers(pool: GatedPool, evidence: GateEvidence) -> tuple[str, ...]:
+    """Return the providers that may run the pool. If the gate covers all, assume the one that its API version is of."""
     if evidence.configured_providers:
-        return _gap_under_every_provider(pool, [evidence.configured_providers[0]], evidence)
-    return _gap_under_every_provider(pool, candidates, evidence)
+        configured = evidence.configured_providers[0]
+        return pool.providers[:1] if configured == registry.ANY_PROVIDER else (configured,)
+    if evidence.policy and all(map(evidence.policy.covers, registry.ADAPTERS)):
+        return pool.providers[:1]
+    return pool.providers
 
 
 def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidence: GateEvidence) -> GateGap | None:
@@ -94,18 +105,16 @@ def _gap_under_every_provider(pool: GatedPool, providers: Iterable[str], evidenc
 
 def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> GateGap | None:
     """Return the gap that the control plane has if the adapter's provider runs it."""
-    # A policy that was exported for an annotation gate names no hook annotation.
-    hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
         return GateGap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {APPLY_HINT}")
-    if evidence.policy and evidence.policy.hook_annotation != hook:
+    if evidence.policy and not evidence.policy.covers(adapter):
         if evidence.configured_providers:
             fix = EXPORT_AGAIN_HINT
         else:
             fix = f"set controlPlaneProvider: {adapter.provider} {APPLY_HINT}"
         return GateGap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     if isinstance(adapter.gate, DeleteGate):
-        return _delete_gate_gap(pool, hook, evidence)
+        return _delete_gate_gap(pool, adapter.gate.hook, evidence)
     return _annotation_gate_gap(pool, adapter.gate, evidence)
 
 
@@ -118,7 +127,7 @@ def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gate
 
     if evidence.policy is None:
         return None
-    account = evidence.policy.gated_service_account
+    account = evidence.policy.accounts_by_hook[hook]
     for controller in evidence.controllers:
         if controller.service_account and controller.service_account != account:
             cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"

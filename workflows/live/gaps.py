@@ -108,8 +108,8 @@ class GapReader:
         return evidence
 
     def _choose_provider(self, snapshot: Snapshot, evidence: GateEvidence) -> str:
-        """Return the configured control-plane provider. If the parameters are not trusted, prefer the detected one."""
-        if not _trusts_parameters(evidence):
+        """Return the configured control-plane provider. Prefer the detected one to none, or an untrusted one."""
+        if not _trusts_parameters(evidence) or self.parameters.control_plane_provider == registry.ANY_PROVIDER:
             for pool in snapshot.pools:
                 if pool.provider:
                     return pool.provider
@@ -133,7 +133,7 @@ class GapReader:
             evidence = replace(evidence, controllers=controllers)
 
         # If no controller was found, at least check that the ServiceAccount which the policy names exists.
-        account = evidence.policy.gated_service_account if evidence.policy else None
+        account = evidence.policy.gated_account(adapter) if evidence.policy else None
         if account and not evidence.controllers:
             with self._tolerate_read_errors("the provider's ServiceAccount"):
                 evidence = replace(evidence, is_account_missing=self._is_account_missing(account))

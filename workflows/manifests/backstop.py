@@ -232,8 +232,7 @@ def _format_control_planes(site: Site, clusters: Sequence[Cluster], namespaces: 
     """Return the input `controlPlanes`, a list of NAMESPACE/KIND. None for the default: Talos in each namespace."""
     kinds = []
     for cluster in clusters:
-        if adapter := site.adapter_of(cluster):
-            kinds.append(f"{cluster.namespace}/{adapter.kind}")
+        kinds += [f"{cluster.namespace}/{adapter.kind}" for adapter in site.adapters_of(cluster)]
     if not kinds:
         return NO_CONTROL_PLANES
 

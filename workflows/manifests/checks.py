@@ -113,9 +113,9 @@ def template_rbac_rules(site: Site, cluster: Cluster) -> Iterator[RbacRule]:
 
     For a control-plane kind that this tool does not support, the workers are assumed to use KubeadmConfigTemplates.
     """
-    adapter = site.adapter_of(cluster)
-    bootstrap_resource = adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates"
-    yield RbacRule(BOOTSTRAP_GROUP, (bootstrap_resource,), _LIST)
+    bootstrap_resources = dict.fromkeys(adapter.bootstrap_template.plural for adapter in site.adapters_of(cluster))
+    for resource in bootstrap_resources or ("kubeadmconfigtemplates",):
+        yield RbacRule(BOOTSTRAP_GROUP, (resource,), _LIST)
 
     for provider in cluster.infrastructure:
         kinds = [provider.templates]

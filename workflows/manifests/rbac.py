@@ -165,7 +165,7 @@ def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterat
 
 def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     """Yield the Roles with which the event source and the backstop read the control planes of a namespace."""
-    control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
+    control_planes = tuple(adapter.kind for adapter in site.watched_adapters_in(namespace))
     if control_planes and site.events.enabled:
         rules = rbac_rules_for(control_planes, EVENT_SOURCE_VERBS)
         yield BoundRole(EVENT_SOURCE_ACCOUNT, namespace, rules, service_account_names=(EVENT_SOURCE_ACCOUNT,))
@@ -254,7 +254,7 @@ def _drill_provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
     """A TalosConfig holds an admin credential, and only the drill of a Cluster in enforce mode reads one."""
     kinds: list[Kind] = []
     for cluster in site.clusters_in(namespace):
-        if adapter := site.adapter_of(cluster):
+        for adapter in site.adapters_of(cluster):
             kinds += adapter.granted if site.enforces(cluster) else (adapter.kind,)
     return tuple(kinds)
 

@@ -19,6 +19,7 @@ from typing import Annotated
 from pydantic import AfterValidator, Field, PlainSerializer, PlainValidator, ValidationError
 
 from guards.core.rollout.rules.strategy import resolve_machine_count
+from guards.kube.capi.control_planes.registry import ANY_PROVIDER
 from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode_checks, encode_checks
@@ -139,7 +140,7 @@ class Blueprint(ConfigSection):
             "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
         provider = values.get("controlPlaneProvider")
-        if provider and provider != SIDEROLABS:  # a snapshot file omits the default provider
+        if provider and provider not in (SIDEROLABS, ANY_PROVIDER):  # a snapshot file omits the default provider
             update["control_plane_provider"] = provider
 
         blueprint = self.model_copy(update=update)

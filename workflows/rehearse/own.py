@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
+from guards.kube.capi.control_planes.registry import ANY_PROVIDER
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.messages.text import did_you_mean
@@ -134,12 +135,13 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
     start: datetime = START_TIME,
 ) -> Simulation:
     """Return a simulation in which a commit has just upgraded `pools` to the next Kubernetes patch release."""
+    provider = parameters.control_plane_provider
     simulation = blueprint.create_simulation(
         seed,
         api,
         remediator=may_remediate(parameters),
         enforce=parameters.enforce,
-        provider=parameters.control_plane_provider,
+        provider=SIDEROLABS if provider == ANY_PROVIDER else provider,
         start=start,
     )
     apply_sync_period(simulation, parameters)

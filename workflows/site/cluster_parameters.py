@@ -4,7 +4,6 @@ The steps never read `rollout.yaml`. Each setting reaches them as a run paramete
 with separators, or JSON.
 """
 
-from guards.kube.capi.control_planes import registry
 from guards.parameters import DEFAULT_REMEDIATIONS, AutomaticRuns
 from guards.shared.check_specs import encode_checks
 from guards.shared.storage import encode_storage, encode_volumes
@@ -47,10 +46,9 @@ def explicit_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 
 def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """Return all run parameters that are specific to the cluster, including those derived from other keys."""
-    provider = site.provider_of(cluster)
     parameters = explicit_parameters(site, cluster)
-    if provider != registry.DEFAULT_PROVIDER:
-        parameters["controlPlaneProvider"] = provider
+    if site.names_provider(cluster):
+        parameters["controlPlaneProvider"] = site.provider_of(cluster)
     if cluster.windows is not None:  # an empty list overrides the top-level windows too
         parameters["windows"] = "; ".join(cluster.windows)
     if cluster.exempt.keys:

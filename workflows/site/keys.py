@@ -90,12 +90,15 @@ class SiteKeys(ConfigSection):
     """
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """How many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
-    control_plane_provider: Provider = registry.DEFAULT_PROVIDER
-    """The clusters' control-plane provider, or `other` to roll only workers. See docs/providers.md."""
+    control_plane_provider: Provider | None = None
+    """The clusters' control-plane provider, or `other` to roll only workers. By default, the gate holds every supported
+    provider, and a run detects it. Pools are then generated for `talos`, and Argo Events watches only Talos control
+    planes. See docs/providers.md.
+    """
     control_plane_service_account: ServiceAccount | None = None
     """The ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
 
-    Set it only if it differs from the provider's default.
+    Set it only if it differs from the provider's default, together with `controlPlaneProvider`.
     """
     sync_period: SyncPeriod | None = None
     """The `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
@@ -198,10 +201,10 @@ class SiteKeys(ConfigSection):
 
     def preconditions_of(self, cluster: Cluster) -> Preconditions:
         """Return the preconditions of a cluster's runs. A run reboots only a host that the `hosts` probe has found."""
-        adapter = self.adapter_of(cluster)
+        may_use_talos = any(adapter.uses_talos for adapter in self.adapters_of(cluster))
         derived = {
             "hosts": self.reboots_hosts(cluster) or (self.preconditions.hosts and cluster.may_have_host_inventory),
-            "talosctl": bool(adapter and adapter.uses_talos) and self.preconditions.talosctl,
+            "talosctl": may_use_talos and self.preconditions.talosctl,
         }
         return self.preconditions.model_copy(update=derived)
 
@@ -213,29 +216,52 @@ class SiteKeys(ConfigSection):
         """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""
         return self.enforces(cluster) and bool(self.protect if cluster.protect is None else cluster.protect)
 
-    def provider_of(self, cluster: Cluster) -> str:
-        """Return a cluster's `controlPlaneProvider`."""
-        return cluster.control_plane_provider or self.control_plane_provider
+    def covered_provider_of(self, cluster: Cluster) -> str:
+        """Return a cluster's `controlPlaneProvider`, or `any` if the config names none."""
+        return cluster.control_plane_provider or self.control_plane_provider or registry.ANY_PROVIDER
 
-    def adapter_of(self, cluster: Cluster) -> Adapter | None:
-        """Return the adapter of a cluster's control-plane provider, or None if the provider is `other`."""
-        return registry.adapter_for_provider(self.provider_of(cluster))
+    def names_provider(self, cluster: Cluster) -> bool:
+        return self.covered_provider_of(cluster) != registry.ANY_PROVIDER
+
+    def adapters_of(self, cluster: Cluster) -> tuple[Adapter, ...]:
+        """Return the adapter of each provider that a cluster may have. Its gate and its Roles cover them all."""
+        return registry.covered_adapters(self.covered_provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
-        """Return the distinct adapters of the clusters in this namespace."""
-        adapters = [self.adapter_of(cluster) for cluster in self.clusters_in(namespace)]
-        return tuple(dict.fromkeys(adapter for adapter in adapters if adapter))
+        """Return the distinct adapters that the clusters in this namespace may have."""
+        adapters = [adapter for cluster in self.clusters_in(namespace) for adapter in self.adapters_of(cluster)]
+        return tuple(dict.fromkeys(adapters))
+
+    def provider_of(self, cluster: Cluster) -> str:
+        """Return the provider to assume where only one will do, as for generated pools. Never use it for the gate."""
+        return self.covered_provider_of(cluster) if self.names_provider(cluster) else registry.DEFAULT_PROVIDER
+
+    def adapter_of(self, cluster: Cluster) -> Adapter | None:
+        """Return the adapter of `provider_of`, or None if the provider is `other`."""
+        return registry.adapter_for_provider(self.provider_of(cluster))
+
+    def watched_adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
+        """Return the distinct adapters whose control planes the trigger watches in this namespace.
+
+        Unlike a Role or a policy, a watch fails without its CRD. So a cluster that names no provider gets only that of
+        TalosControlPlanes, which both Talos providers serve. The backstop starts the runs of any other kind.
+        """
+        return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
+
+    def gated_accounts_of(self, cluster: Cluster) -> dict[Adapter, str]:
+        """Return the ServiceAccounts whose deletions of Machines the gate holds, as NAMESPACE/NAME, by provider."""
+        configured = cluster.control_plane_service_account or self.control_plane_service_account
+        accounts = {}
+        for adapter in self.adapters_of(cluster):
+            if isinstance(adapter.gate, DeleteGate):
+                # An account belongs to one controller, so it applies only to a provider that the config names.
+                accounts[adapter] = (self.names_provider(cluster) and configured) or adapter.gate.service_account
+        return accounts
 
     def service_account_of(self, cluster: Cluster) -> str | None:
-        """Return the ServiceAccount whose deletions of Machines the gate holds, as NAMESPACE/NAME.
-
-        Return None for providers that are gated another way or not at all.
-        """
+        """Return the gated ServiceAccount of the provider that a cluster names. None if it is gated another way."""
         adapter = self.adapter_of(cluster)
-        if adapter is None or not isinstance(adapter.gate, DeleteGate):
-            return None
-        configured = cluster.control_plane_service_account or self.control_plane_service_account
-        return configured or adapter.gate.service_account
+        return self.gated_accounts_of(cluster).get(adapter) if adapter else None
 
     @property
     def has_trigger(self) -> bool:

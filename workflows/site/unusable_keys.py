@@ -78,6 +78,8 @@ def _validate_cluster_keys(site: SiteKeys, cluster: Cluster) -> None:
     is_talos = adapter is not None and adapter.kind.name == TALOS_CONTROL_PLANE.name
     if cluster.overlay and not is_talos:
         raise ValueError(f"{subject}, but only Talos manifests are generated; remove overlay")
+    if cluster.control_plane_service_account and not site.names_provider(cluster):
+        raise ValueError(f"cluster {cluster.name}: controlPlaneServiceAccount needs controlPlaneProvider; set that too")
     if cluster.control_plane_service_account and not site.service_account_of(cluster):
         raise ValueError(f"{subject}, whose gate needs no account; remove controlPlaneServiceAccount")
     if adapter and not adapter.remediable:
@@ -98,7 +100,10 @@ def _validate_shared_account(site: SiteKeys) -> None:
 
     if site.control_plane_service_account and len(providers) != 1:
         names = " and ".join(sorted(providers)) or "no cluster"
-        raise ValueError(f"controlPlaneServiceAccount applies to {names}; set it on the clusters that need it")
+        raise ValueError(
+            f"controlPlaneServiceAccount applies to {names}; set it on the clusters that need it, "
+            "together with controlPlaneProvider"
+        )
 
 
 def require_supported_image_factory(site: SiteKeys) -> None:

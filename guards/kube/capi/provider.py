@@ -11,8 +11,15 @@ from guards.shared.values import Reference
 
 def is_configured_kind(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
-    providers = [adapter.provider for adapter in registry.adapters_for_kind(kind)]
-    return parameters.control_plane_provider in providers
+    return any(adapter.kind.name == kind for adapter in registry.covered_adapters(parameters.control_plane_provider))
+
+
+def with_detected_provider(parameters: Parameters, snapshot: Snapshot) -> Parameters:
+    """Return the parameters with the provider of the snapshot's control plane, if they name none."""
+    control_planes = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+    if parameters.control_plane_provider != registry.ANY_PROVIDER or not control_planes:
+        return parameters
+    return parameters.model_copy(update={"control_plane_provider": control_planes[0].provider})
 
 
 def infrastructure_advice(kind: Kind) -> str:
@@ -66,7 +73,7 @@ def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parame
     providers = [pool.provider for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
     if not providers:  # the control plane was not read, so any provider of its kind is possible
         providers = [adapter.provider for adapter in registry.adapters_for_kind(reference.kind)]
-    if parameters.control_plane_provider in providers:
+    if parameters.control_plane_provider in (*providers, registry.ANY_PROVIDER):
         return ""
 
     choices = " or ".join(dict.fromkeys(providers))

@@ -25,7 +25,7 @@ from guards.kube.argo.triggered import build_triggered_run
 from guards.kube.capi.conditions import rolling_out_since
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.registry import request_first_served
-from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
+from guards.kube.errors import Conflict, KubeError, Malformed, NotFound, NotServed
 from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
@@ -53,11 +53,29 @@ class LostEventCheck:
         entries = list(self.parameters.control_planes)
         if not entries:
             entries = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in self.parameters.namespaces]
+        kinds_by_namespace: dict[str, list[str]] = {}
         for entry in entries:
             namespace, _, kind = entry.partition("/")
-            yield from self._check_namespace(namespace, kind)
+            kinds_by_namespace.setdefault(namespace, []).append(kind)
+        for namespace, kinds in kinds_by_namespace.items():
+            yield from self._check_namespace(namespace, kinds)
 
-    def _check_namespace(self, namespace: str, kind: str) -> Iterator[BackstopReport]:
+    def _check_namespace(self, namespace: str, kinds: list[str]) -> Iterator[BackstopReport]:
+        """Check the control planes of these kinds. A kind that is not installed is an error only if none of them is.
+
+        A cluster that names no provider contributes every supported kind.
+        """
+        unserved = []
+        for kind in kinds:
+            try:
+                yield from self._check_kind(namespace, kind)
+            except NotServed as error:
+                unserved.append(error_report(f"{kind}s in {namespace}", error))
+        if len(unserved) == len(kinds):
+            yield from unserved
+
+    def _check_kind(self, namespace: str, kind: str) -> Iterator[BackstopReport]:
+        """Raises NotServed."""
         adapters = registry.adapters_for_kind(kind)
         if not adapters:
             problem = registry.unsupported_kind_message(kind)
@@ -67,6 +85,8 @@ class LostEventCheck:
             generations = request_first_served(
                 adapters, lambda adapter: self.api.list(adapter.kind, namespace, ANY_LABELS, read_generation)
             )
+        except NotServed:
+            raise
         except KubeError as error:
             yield error_report(f"{kind}s in {namespace}", error)
             return

@@ -121,6 +121,14 @@ def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_p
 
 
 @pytest.mark.thorough
+def test_a_kind_of_machine_that_the_roles_do_not_cover_is_held_with_the_line_to_add(lab):
+    lab.denied.add(METAL3)
+    (remedy,) = {each.remedies[0].text for each in lab.outcomes()}
+    assert "machines: Metal3Machine, templates: Metal3MachineTemplate}" in remedy
+    assert permitted(lab.probed()) == []
+
+
+@pytest.mark.thorough
 def test_template_references_precondition_has_an_unknown_result_if_the_api_is_unreachable(lab, monkeypatch):
     def refuse(_request):
         raise Unreachable("connection refused")

@@ -319,6 +319,20 @@ def test_resync_takes_the_cluster_name_from_the_owner_reference_of_a_kubeadm_con
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("is_talos_installed", [True, False])
+def test_a_kind_that_is_not_installed_is_an_error_only_if_no_other_is(
+    api: FakeApi, poll: Resync, is_talos_installed: bool
+) -> None:
+    if is_talos_installed:
+        serve(api, control_plane("cp"))
+    else:
+        api.replies["GET", GROUP] = (200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v9"}]})
+    accept(api, "capi-cp-2b1c5f0e-g7")
+    result = poll(control_planes="default/KubeadmControlPlane,default/TalosControlPlane")
+    assert (result.exit is Exit.DONE, bool(api.posts())) == (is_talos_installed, is_talos_installed)
+
+
+@pytest.mark.thorough
 def test_cluster_without_a_trigger_gets_no_run_but_its_namesake_elsewhere_does(api: FakeApi, poll: Resync) -> None:
     serve(api, control_plane("cp"))
     accept(api, "capi-cp-2b1c5f0e-g7")

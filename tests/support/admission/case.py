@@ -31,6 +31,8 @@ class Installation:
     """Whether `protect: strict` holds the scale-downs of every MachineDeployment but `cloud`."""
     has_permit: bool = True
     """Whether the RolloutPermit exists."""
+    names_provider: bool = True
+    """Whether the config file says which provider the cluster has."""
 
 
 @dataclass(frozen=True)

@@ -302,6 +302,30 @@ for _provider in _HOOKS:
     )
 _add(ADMITTED, {"delete by a provider that leaves etcd first": Case(hooked(COMMUNITY), Delete())})
 
+# The config file names no provider.
+
+for _provider in _HOOKS:
+    _on, _label = Installation(_provider, names_provider=False), f"unnamed {_provider}: "
+    _updated = machine("updated-unnamed", hooked(_provider).owner)
+    _add(REJECTED, {"no permit": Case(hooked(_provider), Delete()), "update": Case(_updated, UPDATE)}, _label, on=_on)
+    _add(
+        ADMITTED,
+        {
+            "permit": Case(hooked(_provider), Delete(), permit("Machine")),
+            "by hand": Case(hooked(_provider), Delete(by_provider=False)),
+        },
+        _label,
+        on=_on,
+    )
+_on = Installation(names_provider=False)
+_add(REJECTED, {"no permit": Case(MACHINE, LEAVE)}, "unnamed talos: ", on=_on)
+_add(
+    ADMITTED,
+    {"permit": Case(MACHINE, LEAVE, permit("Machine")), "delete after leaving etcd": Case(MACHINE, Delete())},
+    "unnamed talos: ",
+    on=_on,
+)
+
 # A pool is exempt.
 
 _OF_POOLS = {

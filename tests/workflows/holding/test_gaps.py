@@ -28,6 +28,7 @@ from workflows.site import Site, load
 pytestmark = pytest.mark.thorough
 CAPI = "/apis/cluster.x-k8s.io/v1beta2"
 KUBEADM = {"controlPlaneProvider": "kubeadm"}
+TALOS = {"controlPlaneProvider": "talos"}
 
 
 def config(**keys):
@@ -71,16 +72,18 @@ def without_hooks(cluster):
 
 RIGHT = KUBEADM | {"controlPlaneServiceAccount": "programs/default"}
 LIVE = {
-    "provider omitted": ("kubeadm", {}, None),
+    "Talos for kubeadm": ("kubeadm", TALOS, None),
+    "no provider, and another account": ("kubeadm", {}, None),
     "kubeadm for Talos": ("talos", KUBEADM, None),
-    "Sidero's for the community's": ("talos-community", {}, None),
+    "Sidero's for the community's": ("talos-community", TALOS, None),
     "the community's for Sidero's": ("talos", {"controlPlaneProvider": "talos-community"}, None),
     "another account": ("kubeadm", KUBEADM, None),
     "no such account": ("kubeadm", KUBEADM, lambda cluster: cluster.remove("Deployment", "cacppt")),
     "no hook": ("kubeadm", RIGHT, without_hooks),
     "too old": ("talos", {}, release("0.5.12")),
     "too new": ("talos", {}, release("0.6.0")),
-    "policy of another provider": ("kubeadm", RIGHT, policy_for()),
+    "policy of another provider": ("kubeadm", RIGHT, policy_for(**TALOS)),
+    "no provider, and the policy of one": ("talos-community", {}, policy_for(**TALOS)),
     "policy with an exemption": ("talos", {}, policy_for(exempt={"controlPlane": True})),
 }
 
@@ -100,6 +103,38 @@ def test_fault_is_reported_before_anything_changes(run, installed, case):
     assert [pool["pool"] for pool in plan["gate"]["ungated"]] == ["homelab-cp"]
     assert not plan["enforced"]
     assert plan["exit"] == Exit.REFUSED
+
+
+@pytest.mark.parametrize(
+    ("provider", "account"),
+    [
+        ("talos", "cacppt-system/default"),
+        ("talos-community", "cacppt-system/default"),
+        ("kubeadm", "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager"),
+    ],
+)
+def test_without_a_provider_in_the_config_each_supported_one_is_held(run, installed, provider, account):
+    cluster = installed(provider)
+    namespace, cluster.provider_pod["serviceAccountName"] = account.split("/")
+    cluster.the("Deployment", "cacppt")["metadata"]["namespace"] = namespace
+    gate_state = document(run, "plan")["gate"]
+    assert (gate_state["state"], gate_state["ungated"]) == ("live", [])
+    doctor = run("doctor").output
+    for check in ("clusters", "admission-gate", "gate-provider", "template"):
+        assert f"✔ {check} " in doctor, doctor
+    assert "not served" not in doctor
+    assert ("set controlPlaneProvider" in doctor) is (provider == "kubeadm")  # which the trigger does not watch
+
+
+def test_without_a_provider_in_the_config_an_unsupported_one_is_reported_as_not_held(run, installed):
+    cluster = installed("talos")
+    path = f"{CAPI}/namespaces/default/clusters/homelab"
+    cluster.replies[path] = copy.deepcopy(cluster.answer("GET", path, None))
+    cluster.replies[path][1]["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
+    for command in ("doctor", "plan"):
+        result = run(command)
+        assert result.exit_code != Exit.DONE, command
+        assert "gate does not hold RKE2ControlPlane" in " ".join(result.output.split()), command
 
 
 def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
@@ -189,7 +224,7 @@ def test_policy_is_read_back_however_it_lists_its_clusters(held):
     names = [f"c{number}" for number in range(30)]
     deletes = [GatedDelete(name, "a/b", CLEANUP_HOOK, remediates_itself=True) for name in names[:held]]
     exported = {"spec": policy.policy_spec("argo", "default", names, deletes=deletes)}
-    assert [name for name in names if read_policy(exported, name).gated_service_account == "a/b"] == names[:held]
+    assert [name for name in names if "a/b" in read_policy(exported, name).accounts_by_hook.values()] == names[:held]
 
 
 def with_objects(*objects, text=CLUSTER):
@@ -243,6 +278,9 @@ def test_correction_does_not_count_for_a_change_in_the_same_range(tmp_path):
         ("Talos", "v1alpha3", "talos-community", False),
         ("RKE2", "v1beta1", "talos", True),
         ("RKE2", "v1beta1", "other", False),
+        ("RKE2", "v1beta1", None, True),
+        ("Kubeadm", "v1beta2", None, False),
+        ("Talos", "v1beta1", None, False),
     ],
 )
 def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, version, provider, fails, by_class):
@@ -250,7 +288,7 @@ def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, ver
     reference = {"apiVersion": f"controlplane.cluster.x-k8s.io/{version}", "kind": kind, "name": "cp"}
     spec = {"topology": {"classRef": {"name": "c"}}} if by_class else {"controlPlaneRef": reference}
     tree = {
-        "rollout.yaml": yaml.safe_dump(config(controlPlaneProvider=provider)),
+        "rollout.yaml": yaml.safe_dump(config(**({"controlPlaneProvider": provider} if provider else {}))),
         "cluster.yaml": item("cluster.x-k8s.io/v1beta2", "Cluster", "homelab", json.dumps(spec)),
         "class.yaml": item(
             "cluster.x-k8s.io/v1beta2", "ClusterClass", "c", json.dumps({"controlPlane": {"templateRef": reference}})
@@ -272,13 +310,14 @@ def test_corrected_config_file_only_needs_an_export(run, folder):
 @pytest.mark.parametrize(
     ("before", "after", "is_pending", "is_refused"),
     [
+        (RIGHT, TALOS, True, True),
         (RIGHT, {}, True, True),
         (RIGHT, KUBEADM, True, True),
         (RIGHT, {}, False, False),
         (KUBEADM, KUBEADM, True, False),
         (KUBEADM, RIGHT, True, False),
     ],
-    ids=["no provider", "no account", "at rest", "open already", "correction"],
+    ids=["another provider", "no provider", "no account", "at rest", "open already", "correction"],
 )
 def test_install_does_not_release_a_held_control_plane(run, installed, folder, before, after, is_pending, is_refused):
     world = installed("kubeadm", **before).simulation

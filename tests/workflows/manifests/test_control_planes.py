@@ -9,6 +9,7 @@ from pydantic import ValidationError
 from guards.flags import read_parameters
 from tests.support.export.lua import health
 from tests.workflows.manifests.test_filter import control_plane, passes
+from workflows.holding.policy import read_policy
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
 from workflows.manifests.admission.health import build_health_checks
@@ -18,6 +19,7 @@ from workflows.site import Site
 
 METAL3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
 KUBEADM = {"controlPlaneProvider": "kubeadm"}
+TALOS = {"controlPlaneProvider": "talos"}
 OWNER = [{"kind": "ClusterClass", "name": "x"}, {"kind": "Cluster", "name": "a"}]
 
 
@@ -82,15 +84,41 @@ def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_do
         step, _ = backstop.workflow_template(site)["spec"]["templates"]
         return {each["name"]: each["value"] for each in step["inputs"]["parameters"]}.get("controlPlanes")
 
-    assert told(site()) is None
-    assert told(site({}, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
+    assert told(site(TALOS)) is None
+    assert told(site()) == "default/TalosControlPlane,default/KubeadmControlPlane"
+    assert told(site(TALOS, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
 def test_admission_policy_covers_delete_requests_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
-    assert operations(site(enforce=True)) == {"CREATE", "UPDATE"}
+    assert operations(site(TALOS)) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
-    assert operations(site({"enforce": True}, KUBEADM)) == {"CREATE", "UPDATE"}
+    assert operations(site(TALOS, KUBEADM | {"enforce": False})) == {"CREATE", "UPDATE"}
     assert operations(site(enforce=True, **KUBEADM)) == {"CREATE", "UPDATE", "DELETE"}
+
+
+def test_without_a_provider_the_gate_roles_and_health_checks_cover_every_supported_one() -> None:
+    unnamed = site()
+    held = read_policy({"spec": policy(unnamed)}, "a").accounts_by_hook
+    assert {hook.rpartition("/")[2]: account for hook, account in held.items()} == {
+        "tcp-cleanup": "cacppt-system/default",
+        "kcp-cleanup": "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
+    }
+    assert "DELETE" in operations(unnamed)
+    assert "'TalosControlPlane,KubeadmControlPlane'" in json.dumps(policy(unnamed))  # for in-place updates
+    for role in ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-backstop"):
+        assert {"taloscontrolplanes", "kubeadmcontrolplanes"} <= provider_grants(unnamed)[role], role
+    assert {"TalosControlPlane", "KubeadmControlPlane"} <= {kind.name for kind in build_health_checks(unnamed)}
+
+
+def test_without_a_provider_the_trigger_watches_no_further_crd() -> None:
+    assert trigger(site()) == trigger(site(TALOS))
+
+
+def test_the_account_of_one_provider_does_not_replace_those_of_a_cluster_that_names_none() -> None:
+    found = site(KUBEADM, {}, controlPlaneServiceAccount="shared/kcp")
+    assert "shared/kcp" not in read_policy({"spec": policy(found)}, "b").accounts_by_hook.values()
+    with pytest.raises(ValidationError, match="needs controlPlaneProvider"):
+        site({"controlPlaneServiceAccount": "own/kcp"})
 
 
 def test_cluster_level_control_plane_service_account_overrides_top_level_one() -> None:
@@ -103,7 +131,7 @@ def test_cluster_level_control_plane_service_account_overrides_top_level_one() -
 def test_remediation_is_enabled_for_a_talos_cluster_but_not_for_a_kubeadm_cluster() -> None:
     values = format_site_values(site({}, KUBEADM, remediation={"enabled": True}))
     runs = [read_parameters({"clusterName": name, "maxRemediations": "", "siteValues": values}) for name in "ab"]
-    assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("talos", 2), ("kubeadm", 0)]
+    assert [(run.control_plane_provider, run.max_remediations) for run in runs] == [("any", 2), ("kubeadm", 0)]
 
 
 POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12", "machineTemplate": "m"}

@@ -26,7 +26,7 @@ def check_talosconfigs(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     secret = facts.get(SECRET, site.argo.namespace, site.remediation.talos_secret) or {}
     for cluster in site.clusters:
-        adapter = site.adapter_of(cluster)
+        adapter = facts.adapter_of(cluster)
         if site.reboots_hosts(cluster):
             yield _check_talosconfig(facts, cluster, get_dict(secret, "data"))
         elif adapter and not adapter.remediable:

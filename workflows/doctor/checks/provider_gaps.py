@@ -19,7 +19,6 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
-from workflows.doctor.checks.providers import find_live_adapter
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
@@ -33,7 +32,7 @@ from workflows.site import Cluster
 def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Check that the applied policy holds the cluster's control plane."""
     cluster_name = f"{cluster.namespace}/{cluster.name}"
-    adapter = facts.site.adapter_of(cluster)
+    adapter = facts.adapter_of(cluster)
     if cluster.exempt.control_plane:
         yield good(f"{cluster_name}: not needed, its control plane is exempt")
     elif gap := find_control_plane_gap(facts, cluster, applied=True):
@@ -42,17 +41,17 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
         yield row.for_cluster(cluster_name)
     elif adapter:
         controllers = _find_controllers(facts, cluster, adapter)
-        for row in (*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster)):
+        for row in (*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster, adapter)):
             yield row.for_cluster(cluster_name)
 
 
-def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
+def _check_policy_account(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> Iterator[ResultRow]:
     """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
-    account = facts.site.service_account_of(cluster)
+    account = facts.site.gated_accounts_of(cluster).get(adapter)
     policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
     if not account or not policy:
         return
-    if read_policy(policy, cluster.name).gated_service_account != account:
+    if read_policy(policy, cluster.name).gated_account(adapter) != account:
         message = f"the applied policy does not hold ServiceAccount {account}"
         yield failure_row(message, f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}")
 
@@ -60,7 +59,7 @@ def _check_policy_account(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resu
 def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Warn about each cluster in watch mode whose provider is too old to be gated."""
     for cluster in facts.site.clusters:
-        adapter = facts.site.adapter_of(cluster)
+        adapter = facts.adapter_of(cluster)
         if adapter is None or facts.site.enforces(cluster):
             continue
         if not isinstance(adapter.gate, AnnotationGate):
@@ -104,11 +103,11 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
     This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
     installed in the cluster.
     """
-    adapter = find_live_adapter(facts, cluster)
+    adapter = facts.live_adapter_of(cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     pool = _control_plane_pool(live_cluster or {}, adapter)
     evidence = GateEvidence(
-        configured_providers=(facts.site.provider_of(cluster),), exempt_pool_keys=cluster.exempt.keys
+        configured_providers=(facts.site.covered_provider_of(cluster),), exempt_pool_keys=cluster.exempt.keys
     )
     if live_cluster is None:
         return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
@@ -150,7 +149,7 @@ def _add_provider_evidence(
         annotation_keys_by_machine=collect_annotation_keys(machines),
         controllers=_find_controllers(facts, cluster, adapter),
     )
-    account = facts.site.service_account_of(cluster)
+    account = facts.site.gated_accounts_of(cluster).get(adapter)
     if not account or not isinstance(adapter.gate, DeleteGate):
         return evidence
 
@@ -158,7 +157,7 @@ def _add_provider_evidence(
     # to compare that account with, at least check that it exists.
     namespace, _, name = account.partition("/")
     is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, namespace, name) is None
-    exported_policy = GatePolicy(gated_service_account=account, hook_annotation=adapter.gate.hook)
+    exported_policy = GatePolicy(accounts_by_hook={adapter.gate.hook: account})
     return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
 
 

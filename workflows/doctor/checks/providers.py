@@ -10,8 +10,6 @@ from guards.judge.talos import releases
 from guards.judge.talos.releases import PROVIDER_IMAGE
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.capi.control_planes.talos import TalosAdapter
 from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
@@ -63,21 +61,23 @@ def check_clusters(facts: DoctorFacts) -> Iterator[ResultRow]:
 def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Object) -> ResultRow:
     """Check that the control plane which the Cluster references exists, and belongs to the configured provider."""
     cluster_name = f"{cluster.namespace}/{cluster.name}"
-    configured = facts.site.provider_of(cluster)
+    configured = facts.site.covered_provider_of(cluster)
     kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
-    adapter = find_live_adapter(facts, cluster)
+    adapter = facts.live_adapter_of(cluster)
     live_provider = adapter.provider if adapter else registry.OTHER_PROVIDER
     fix = f"set controlPlaneProvider: {live_provider} {EXPORT_HINT}"
 
     if adapter is None:
         problem = registry.unsupported_kind_message(kind) if kind else "no control plane"
+        if configured == registry.ANY_PROVIDER:
+            return failure_row(f"Cluster {cluster_name}: {problem}, so the gate holds only its workers", fix)
         if live_provider != configured:
             return failure_row(f"Cluster {cluster_name}: {problem}, but controlPlaneProvider is {configured}", fix)
         submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
         return warning_row(f"{cluster_name}: {problem}; only its workers are rolled out", submit)
 
-    if live_provider != configured:
+    if configured not in (live_provider, registry.ANY_PROVIDER):
         return failure_row(f"Cluster {cluster_name}: {kind} {name}, but controlPlaneProvider is {configured}", fix)
 
     control_planes = facts.list_objects(adapter.kind, cluster.namespace)
@@ -88,21 +88,6 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
         return failure_row(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
     return good(f"{cluster_name}, {kind} {name}")
-
-
-def find_live_adapter(facts: DoctorFacts, cluster: Cluster) -> Adapter | None:
-    """Return the adapter for the kind of control plane that the Cluster really has, or None if it is unsupported."""
-
-    def require_served(adapter: Adapter) -> Adapter:
-        facts.list_objects(adapter.kind, cluster.namespace)  # raises NotServed
-        return adapter
-
-    live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name) or {}
-    adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
-    if not adapters:
-        return None
-    # Several providers can share a kind's name. Use the first whose API the management cluster serves.
-    return request_first_served(adapters, require_served)
 
 
 def check_talos_providers(facts: DoctorFacts) -> Iterator[ResultRow]:

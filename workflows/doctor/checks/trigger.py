@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, decide_start
 from guards.kube.access import LEASE, WORKFLOW, Kind
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import get_label, get_list, get_str, get_time
 from guards.kube.lease.annotations import parse_request_record
@@ -22,6 +23,7 @@ from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
+from workflows.holding.evidence import EXPORT_HINT
 from workflows.sensor import TRIGGER_NAME, runs_namespace
 
 _EVENTS_DISABLED_MESSAGE = "events.enabled is false: no event starts a run"
@@ -119,6 +121,7 @@ def check_last_event(facts: DoctorFacts) -> Iterator[ResultRow]:
     if not facts.adapters:
         yield good("not needed: no cluster has a supported control plane")
 
+    yield from _report_unwatched(facts)
     for namespace in site.namespaces:
         for control_plane in _control_planes(facts, namespace):
             generation = read_generation(control_plane)
@@ -130,9 +133,24 @@ def check_last_event(facts: DoctorFacts) -> Iterator[ResultRow]:
                 yield _check_generation(facts, generation, runs.get(generation.workflow_name))
 
 
+def _report_unwatched(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Warn of each cluster that names no provider, and has one whose changes the trigger does not watch."""
+    for cluster in facts.site.clusters:
+        adapter = facts.adapter_of(cluster)
+        if cluster.trigger and adapter and not _is_watched(facts, adapter, cluster.namespace):
+            message = f"Argo Events does not watch its {adapter.kind}, so only the backstop or you start its runs"
+            fix = f"set controlPlaneProvider: {adapter.provider} {EXPORT_HINT}"
+            yield warning_row(message, fix).for_cluster(f"{cluster.namespace}/{cluster.name}")
+
+
+def _is_watched(facts: DoctorFacts, adapter: Adapter, namespace: str) -> bool:
+    return any(watched.kind.name == adapter.kind.name for watched in facts.site.watched_adapters_in(namespace))
+
+
 def _control_planes(facts: DoctorFacts, namespace: str) -> Iterator[Object]:
+    adapters = filter(None, map(facts.adapter_of, facts.site.clusters_in(namespace)))
     # Two adapters may read the same kind at different API versions.
-    kinds = {adapter.kind.name: adapter.kind for adapter in facts.site.adapters_in(namespace)}
+    kinds = {adapter.kind.name: adapter.kind for adapter in adapters if _is_watched(facts, adapter, namespace)}
     for kind in kinds.values():
         yield from facts.list_objects(kind, namespace)
 

@@ -12,6 +12,7 @@ lists the other volumes as questions, each with the config lines that would answ
 
 from collections.abc import Iterator
 
+from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.fields import get_dict, get_list
 from guards.kube.ports import Object
 from workflows.connect.volumes import VolumeSurvey, local_claims_note
@@ -76,12 +77,12 @@ def _field_paths(schema: Object, parent: str = "") -> Iterator[str]:
 
 def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Yield a row for each cluster whose control plane has Sidero Labs' Talos provider."""
-    if not facts.undrained_workloads:
+    clusters = [cluster for cluster in facts.site.clusters if facts.adapter_of(cluster) is TALOS]
+    if not clusters:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
-    for cluster in facts.site.clusters:
+    for cluster in clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        if name in facts.undrained_workloads:
-            yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
+        yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
 
 
 def _check_undrained(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:

@@ -139,7 +139,7 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
     providers: tuple[str, ...] = ()
     if entry:
         provider = entry.find_setting("controlPlaneProvider")
-        providers = (provider.text() if provider else registry.DEFAULT_PROVIDER,)
+        providers = (provider.text() if provider else registry.ANY_PROVIDER,)
     if binding is None:
         if not entry or entry.is_setting_enabled("exempt", "controlPlane"):
             return None
@@ -149,7 +149,7 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
     namespace = binding.root.text("spec", "paramRef", "namespace")
     exempt_pool_keys: tuple[str, ...] | None = None  # unknown without the run parameters
     if parameters := find_run_parameters(tree, applier, namespace, cluster):
-        providers += (parameters.get("controlPlaneProvider", registry.DEFAULT_PROVIDER),)
+        providers += (parameters.get("controlPlaneProvider", registry.ANY_PROVIDER),)
         exempt_pool_keys = tuple(filter(None, parameters.get("exempt", "").split(",")))
 
     return GateEvidence(

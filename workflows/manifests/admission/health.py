@@ -90,9 +90,9 @@ def build_health_checks(site: Site) -> dict[Kind, str]:
     """
     non_talos_kinds = set()
     for cluster in site.clusters:
-        adapter = site.adapter_of(cluster)
-        if adapter and adapter.kind.name != TALOS_CONTROL_PLANE.name:
-            non_talos_kinds.add(KINDS[adapter.kind.name])
+        for adapter in site.adapters_of(cluster):
+            if adapter.kind.name != TALOS_CONTROL_PLANE.name:
+                non_talos_kinds.add(KINDS[adapter.kind.name])
 
     by_kind = dict(DEFAULT_HEALTH_CHECKS)
     for kind in sorted(non_talos_kinds, key=str):

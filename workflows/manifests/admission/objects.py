@@ -8,6 +8,8 @@ update of the cluster's Machines and MachineSets. The gate's sync waves all come
 manifests (-2 to 0).
 """
 
+from collections.abc import Iterator
+
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
@@ -124,14 +126,12 @@ def _gate_policy(site: Site, namespace: str) -> Manifest:
     """Return the admission policy that gates all of a namespace's clusters in enforce mode."""
     clusters = list(filter(site.enforces, site.clusters_in(namespace)))
     control_plane_kinds = {}
-    gated_deletes = []
+    gated_deletes: list[GatedDelete] = []
     exempt_pools = []
     for cluster in clusters:
-        adapter = site.adapter_of(cluster)
-        if adapter and adapter.gate:
-            control_plane_kinds[cluster.name] = adapter.kind.name
-        if gated_delete := _gated_delete(site, cluster):
-            gated_deletes.append(gated_delete)
+        if kinds := [adapter.kind.name for adapter in site.adapters_of(cluster) if adapter.gate]:
+            control_plane_kinds[cluster.name] = tuple(dict.fromkeys(kinds))
+        gated_deletes += _gated_deletes(site, cluster)
         exempt_pools += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
 
     spec = policy.policy_spec(
@@ -146,18 +146,16 @@ def _gate_policy(site: Site, namespace: str) -> Manifest:
     return _policy_manifest(policy_name(namespace), spec)
 
 
-def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
-    """Return how to gate a control plane whose provider begins a removal with a DELETE. None for any other."""
-    adapter = site.adapter_of(cluster)
-    account = site.service_account_of(cluster)
-    if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
-        return None
-    return GatedDelete(
-        cluster_name=cluster.name,
-        service_account=account,
-        pre_terminate_annotation=adapter.gate.hook,
-        remediates_itself=adapter.remediates_itself,
-    )
+def _gated_deletes(site: Site, cluster: Cluster) -> Iterator[GatedDelete]:
+    """Yield how to gate each provider that the cluster may have, and that begins a removal with a DELETE."""
+    for adapter, account in site.gated_accounts_of(cluster).items():
+        assert isinstance(adapter.gate, DeleteGate)
+        yield GatedDelete(
+            cluster_name=cluster.name,
+            service_account=account,
+            pre_terminate_annotation=adapter.gate.hook,
+            remediates_itself=adapter.remediates_itself,
+        )
 
 
 def _gate_binding(cluster: Cluster) -> Manifest:

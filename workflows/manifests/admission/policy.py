@@ -24,8 +24,6 @@ PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
 
 _MAX_LISTED_CLUSTERS = 20
 """With more clusters, a CEL condition that holds for most of them lists only the exceptions."""
-_NOT_GATED = ""
-"""Stands for the kind of a control plane that is not gated. It gives the prefix `/`, which no pool has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +55,7 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     run_namespace: str,
     namespace: str,
     clusters: Iterable[str],
-    control_planes: Mapping[str, str] | None = None,
+    control_planes: Mapping[str, Sequence[str]] | None = None,
     deletes: Sequence[GatedDelete] = (),
     exempt: Sequence[str] = (),
     *,
@@ -65,7 +63,7 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
 ) -> Manifest:
     """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
-    `control_planes` maps each cluster whose control plane is gated to the kind of that control plane. `exempt` lists
+    `control_planes` maps each cluster whose control plane is gated to the kinds that it may have. `exempt` lists
     the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `deletes` describes the providers
     that begin a removal by deleting the Machine. `holds_scale_downs` says whether `protect: strict` holds the
     scale-downs of any pool.
@@ -98,7 +96,11 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
 
 
 def _build_variables(
-    clusters: Sequence[str], control_planes: Mapping[str, str] | None, exempt: Sequence[str], *, holds_scale_downs: bool
+    clusters: Sequence[str],
+    control_planes: Mapping[str, Sequence[str]] | None,
+    exempt: Sequence[str],
+    *,
+    holds_scale_downs: bool,
 ) -> dict[str, str]:
     """Return the policy's CEL variables by name, in the order in which they must be declared."""
     cel_variables = validations.REQUEST | validations.CLOCK | validations.PERMISSION
@@ -134,7 +136,7 @@ def _build_validations(
     probe = dict(validations.REJECT_PROBE)
     if deletes:
         # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
-        is_delete_gated = _cluster_condition([delete.cluster_name for delete in deletes], clusters)
+        is_delete_gated = _cluster_condition(dict.fromkeys(delete.cluster_name for delete in deletes), clusters)
         probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE_MARKER}' : '')"
 
     rules = [
@@ -243,23 +245,25 @@ def _exempt_pools_clause(pools: Sequence[str]) -> str:
   .exists(pool, (variables.cluster + '/' + pool) in {pool_list})"""
 
 
-def _in_place_update_condition(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
+def _in_place_update_condition(control_planes: Mapping[str, Sequence[str]], clusters: Sequence[str]) -> str:
     """Return a CEL expression that matches the start of an in-place update in one of the gated control planes.
 
-    `control_planes` maps a cluster to the kind of its control plane. The expression looks that kind up in a CEL map. In
-    a large fleet, the most common kind becomes the default of the lookup, which keeps the map short.
+    `control_planes` maps a cluster to the kinds that its control plane may have. The expression looks them up in a CEL
+    map. In a large fleet, the most common entry becomes the default of the lookup, which keeps the map short.
     """
-    kinds = {cluster: control_planes.get(cluster, _NOT_GATED) for cluster in clusters}
-    default_kind = _NOT_GATED
-    if len(clusters) > _MAX_LISTED_CLUSTERS:
-        default_kind, _count = Counter(kinds.values()).most_common(1)[0]
 
-    entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
-    owner_prefix = f"'{default_kind}/'"
-    if entries:
-        owner_prefix = f"{{{entries}}}[?variables.cluster].orValue({owner_prefix})"
+    def format_kinds(kinds: Sequence[str]) -> str:
+        return "'{}'".format(",".join(kinds))
+
+    by_cluster = {cluster: format_kinds(control_planes.get(cluster, ())) for cluster in clusters}
+    default = format_kinds(())
+    if len(clusters) > _MAX_LISTED_CLUSTERS:
+        default, _count = Counter(by_cluster.values()).most_common(1)[0]
+
+    entries = ", ".join(f"'{cluster}': {value}" for cluster, value in by_cluster.items() if value != default)
+    owner_kinds = f"{{{entries}}}[?variables.cluster].orValue({default})" if entries else default
     return f"""\
 // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
-variables.pools.exists(pool, pool.startsWith({owner_prefix}))
+variables.pools.exists(pool, pool.split('/')[0] in {owner_kinds}.split(','))
 && object.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()
 && !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""

@@ -15,7 +15,10 @@ ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA
 """All supported adapters, with each kind's preferred API version first."""
 
 DEFAULT_PROVIDER = TALOS.provider
+"""The provider whose manifests are generated and simulated if the config file names none."""
 OTHER_PROVIDER = "other"
+ANY_PROVIDER = "any"
+"""The run parameter of a cluster whose config names no provider. Its Roles and its gate cover every supported one."""
 _ADAPTER_PROVIDERS = [adapter.provider for adapter in ADAPTERS]
 PROVIDERS = tuple(dict.fromkeys([DEFAULT_PROVIDER, *_ADAPTER_PROVIDERS, OTHER_PROVIDER]))
 """The allowed values of `controlPlaneProvider` in the config file.
@@ -38,6 +41,12 @@ def adapter_for_version(kind: str, version: str) -> Adapter | None:
 def adapter_for_provider(provider: str) -> Adapter | None:
     """Return the preferred adapter of a `controlPlaneProvider`; None for `other`."""
     return next((adapter for adapter in ADAPTERS if adapter.provider == provider), None)
+
+
+def covered_adapters(provider: str) -> tuple[Adapter, ...]:
+    """Return the preferred adapter of each provider that a value of the run parameter `controlPlaneProvider` covers."""
+    providers = PROVIDERS if provider == ANY_PROVIDER else (provider,)
+    return tuple(filter(None, map(adapter_for_provider, providers)))
 
 
 def _with_all_versions(kind: Kind) -> Kind:

@@ -51,8 +51,8 @@ class Gate:
         base = {"namespace": self.namespace, "infrastructure": document["clusters"][0]["infrastructure"]}
         clusters = [base | {"name": name, "enforce": name != "watched"} for name in ("a", "b", "watched")]
         clusters = [each | keys.get(each["name"], {}) for each in clusters]
-        for cluster in (clusters[0], clusters[2]):
-            cluster["controlPlaneProvider"] = provider
+        for cluster, named in zip(clusters, (provider, "talos", provider), strict=True):
+            cluster["controlPlaneProvider"] = named or None
         clusters[0]["exempt"] = exempt or {}
         self.site = Site.model_validate(document | {"argo": {"namespace": self.namespace}, "clusters": clusters})
         exported = json.loads(json.dumps(objects.build_gate_files(self.site)).replace(GROUP, group))

@@ -33,7 +33,8 @@ STRICT = {
 
 @contextmanager
 def installed(management: Management, on: Installation) -> Iterator[Gate]:
-    with gated(management, provider=on.provider, exempt=EXEMPT[on.exempt], **STRICT if on.holds else {}) as gate:
+    provider = on.provider if on.names_provider else ""
+    with gated(management, provider=provider, exempt=EXEMPT[on.exempt], **STRICT if on.holds else {}) as gate:
         yield gate
 
 
