@@ -159,7 +159,7 @@ def test_enforce_mode_is_refused_if_the_configured_talos_provider_is_not_the_ins
 def test_enforce_mode_run_fails_before_the_next_deletion_if_the_provider_is_upgraded_mid_run() -> None:
     cluster = Cluster("cp")
     cluster.on_removal("cp-1", cluster.upgrade_provider)
-    ended = cluster.run()
+    ended = cluster.run(controlPlaneProvider="talos")
     ended.refused("provider")
     assert "paused=true" in ended.sentence
     assert cluster.removed == ["cp-1"]

@@ -72,6 +72,9 @@ def test_periodic_resync_covers_every_configured_namespace(backstop: dict[str, A
     assert inputs == {
         "namespaces": "default,lab",
         "clusters": "default/homelab,lab/lab",
+        "controlPlanes": (
+            "default/TalosControlPlane,default/KubeadmControlPlane,lab/TalosControlPlane,lab/KubeadmControlPlane"
+        ),
         "starts": "lost-events",
         "workflowNamespace": "{{workflow.namespace}}",
         "contract": CONTRACT,

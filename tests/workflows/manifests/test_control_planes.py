@@ -20,6 +20,7 @@ from workflows.site import Site
 METAL3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
 KUBEADM = {"controlPlaneProvider": "kubeadm"}
 TALOS = {"controlPlaneProvider": "talos"}
+WORKER_TEMPLATES = {"capi-rollout-preconditions": {"kubeadmconfigtemplates"}}
 OWNER = [{"kind": "ClusterClass", "name": "x"}, {"kind": "Cluster", "name": "a"}]
 
 
@@ -48,12 +49,13 @@ def operations(site: Site) -> set[str]:
 
 def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
     roles = ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-event-source", "capi-rollout-backstop")
-    assert provider_grants(site(backstop=True, **KUBEADM)) == {role: {"kubeadmcontrolplanes"} for role in roles}
+    expected = {role: {"kubeadmcontrolplanes"} for role in roles} | WORKER_TEMPLATES
+    assert provider_grants(site(**KUBEADM)) == expected
 
 
 def test_unsupported_control_plane_provider_gets_no_rbac_rules_and_no_argo_events_trigger() -> None:
     other = site(controlPlaneProvider="other")
-    assert (provider_grants(other), trigger(other)) == ({}, [])
+    assert (provider_grants(other), trigger(other)) == (WORKER_TEMPLATES, [])
     assert "capi-rollout-sensor" not in {name for name, *_ in rbac.list_bound_roles(other)}
 
 
@@ -151,7 +153,7 @@ POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12
         ({}, {"backstop": "lost-events"}, "expected false, true, continue or all"),
         ({}, {"backstop": "true"}, "remove the quotes"),
         ({}, {"backstop": 1}, "expected false, true, continue or all"),
-        ({}, {"backstopPing": "ping"}, "backstop is false"),
+        ({}, {"backstopPing": "ping", "backstop": False}, "backstop is false"),
         ({}, {"backstop": True, "backstopPing": "https://example.org/a"}, "the name of a Secret"),
     ],
 )

@@ -32,6 +32,7 @@ def test_health_check_config_keys_contain_group_and_kind(files: Any) -> None:
     assert list(patch["data"]) == [
         f"{KEY}cluster.x-k8s.io_MachineDeployment",
         f"{KEY}controlplane.cluster.x-k8s.io_TalosControlPlane",
+        f"{KEY}controlplane.cluster.x-k8s.io_KubeadmControlPlane",
         f"{KEY}capi-rollout.github.io_RolloutPermit",
     ]
 

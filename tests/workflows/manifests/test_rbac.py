@@ -2,12 +2,21 @@
 workflow's API requests.
 """
 
+from functools import partial
 from typing import Any
 
 import pytest
 
 from ci.cluster.settings import ROOT
-from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
+from guards.kube.access import (
+    EVENT,
+    INFRA_GROUP,
+    TALOS_CONFIG,
+    TALOS_CONFIG_TEMPLATE,
+    TALOS_CONTROL_PLANE,
+    infrastructure_kind,
+)
+from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
     BACKSTOP_START_RULES,
@@ -34,8 +43,15 @@ Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
 
 
+CONTROL_PLANES = TALOS_CONTROL_PLANE, KUBEADM.kind
+any_provider_rules = partial(
+    cluster_rbac_rules, providers=(*CONTROL_PLANES, TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, EVENT)
+)
+"""The rules for a cluster that names no provider. The community provider explains a held deletion in an Event."""
+
+
 def polled(machines: str) -> tuple[Any, ...]:
-    return TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind(machines, INFRA_GROUP, "v1")
+    return *CONTROL_PLANES, TALOS_CONFIG, EVENT, infrastructure_kind(machines, INFRA_GROUP, "v1")
 
 
 def table(*rules: RbacRule) -> Access:
@@ -71,11 +87,11 @@ def read(rule: dict[str, Any]) -> Access:
 def test_example_config_grants_exactly_the_permissions_that_each_component_declares(files: Any) -> None:
     assert granted(files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rbac_rules(METAL, LEASES, permits=HOMELAB)),
+        ("capi-rollout-runner", "default"): table(*any_provider_rules(METAL, LEASES, permits=HOMELAB)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(any_provider_rules(METAL, ())), READS_PERMITS),
     }
 
 
@@ -86,19 +102,19 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
     assert granted(rich_files["capi-rollout/rbac.yaml"]) == {
         ("capi-rollout-runner", "argo"): table(*RUN_RULES),
         ("capi-rollout-remediator", "argo"): table(*RUN_RULES),
-        ("capi-rollout-runner", "default"): table(*cluster_rbac_rules(METAL, LEASES, permits=HOMELAB)),
+        ("capi-rollout-runner", "default"): table(*any_provider_rules(METAL, LEASES, permits=HOMELAB)),
         ("capi-rollout-remediator", "default"): table(
-            *cluster_rbac_rules(METAL, LEASES, remediator=True, permits=HOMELAB)
+            *any_provider_rules(METAL, LEASES, remediator=True, permits=HOMELAB)
         ),
-        ("capi-rollout-runner", "lab"): table(*cluster_rbac_rules(DEV, LAB)),
-        ("capi-rollout-remediator", "lab"): table(*cluster_rbac_rules(DEV, LAB, remediator=True)),
+        ("capi-rollout-runner", "lab"): table(*any_provider_rules(DEV, LAB)),
+        ("capi-rollout-remediator", "lab"): table(*any_provider_rules(DEV, LAB, remediator=True)),
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-event-source", "lab"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(cluster_rbac_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(*select_read_only_rules(any_provider_rules(METAL, ())), READS_PERMITS),
         ("capi-rollout-drill", "lab"): table(
-            *select_read_only_rules(cluster_rbac_rules(DEV, (), providers=(TALOS_CONTROL_PLANE,)))
+            *select_read_only_rules(any_provider_rules(DEV, (), providers=CONTROL_PLANES))
         ),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES, *BACKSTOP_START_RULES),
         ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
@@ -115,7 +131,7 @@ def test_runner_gets_both_workflow_and_cluster_permissions_if_the_cluster_is_in_
 
     access = granted(parsed(Site.model_validate(document))["capi-rollout/rbac.yaml"])
 
-    assert access["capi-rollout-runner", "default"] == table(*RUN_RULES, *cluster_rbac_rules(METAL, HOMELAB))
+    assert access["capi-rollout-runner", "default"] == table(*RUN_RULES, *any_provider_rules(METAL, HOMELAB))
 
 
 @pytest.mark.parametrize("which", ["files", "rich_files"])
@@ -208,7 +224,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
         *((kind, "list", "") for kind in ("machines", "machinesets", "machinedeployments", "machinehealthchecks")),
         *(
             (kind, verb, "")
-            for kind in ("taloscontrolplanes", "talosconfigs", "metalmachines")
+            for kind in ("taloscontrolplanes", "kubeadmcontrolplanes", "talosconfigs", "events", "metalmachines")
             for verb in ("get", "list")
         ),
         ("metalmachines", "watch", ""),
