@@ -138,8 +138,12 @@ def _check_export(site: Site, root: Path) -> list[str]:
         return [f"export fails: {error}"]
 
     required_edits = [todo.text().rstrip() for todo in exported.todos]
-    routine_advice = {crd_install_note(root), *kustomization_notes(site, read_kustomizations(site, root))}
-    routine_advice.update(manual_start_notes(site))  # `why_submit_is_needed` covers them
+    routine_advice = {
+        crd_install_note(root),
+        HEALTH_PATCH_NOTE,
+        *kustomization_notes(site, read_kustomizations(site, root)),
+        *manual_start_notes(site),  # `why_submit_is_needed` covers them
+    }
     messages = []
     for note in (*required_edits, *exported.notes, *exported.placeholder.splitlines()):
         is_skipped_check = note.startswith("not checked:")
