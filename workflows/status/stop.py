@@ -176,7 +176,10 @@ def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
         yield gate_close_line
     elif (needs_run or is_recorded) and not situation.manually_queued_runs:
         state = "The rollout is held, and so is every later commit" if is_recorded else "The rollout is held"
-        yield f"{state}. To continue it later:"
+        if not needs_run and any(pool.is_exempt for pool in snapshot.pools):
+            yield "The stop holds every later commit to a pool that is not exempt. To end it:"
+        else:
+            yield f"{state}. To continue it later:"
         yield f"  {continue_command(situation)}"
 
     for pool in pending_pools:
