@@ -95,7 +95,7 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
 def _print_notes(exported: "Exported", config: "Site") -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
     from workflows.exporter.replacement_notes import new_pool_notes
-    from workflows.exporter.upgrade_notes import collect_upgrade_notes
+    from workflows.exporter.upgrade_notes import is_upgrade
     from workflows.safeguards import describe_disabled_safeguards, describe_safeguard_needs
 
     for todo in exported.todos:
@@ -104,7 +104,7 @@ def _print_notes(exported: "Exported", config: "Site") -> None:
         if note:
             print_message(note)
     # The needs are news only if the config has changed, and the notes on an upgrade have them already.
-    has_new_needs = exported.changes and not collect_upgrade_notes(config, exported.changes)
+    has_new_needs = exported.changes and not is_upgrade(exported.changes)
     needs = describe_safeguard_needs(config) if has_new_needs else ()
     for note in (*needs, *describe_disabled_safeguards(config)):
         print_message(note)

@@ -47,6 +47,7 @@ from workflows.exporter.hand_written import (
     kustomization_notes,
     read_kustomizations,
     required_edits,
+    with_backstop_listed,
     with_earlier_default_image,
 )
 from workflows.exporter.hook_notes import collect_hook_warnings
@@ -62,7 +63,7 @@ from workflows.exporter.placeholder_notes import hook_image_warnings, step_image
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool, select_files_of_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
 from workflows.exporter.replacement_notes import replacement_warnings
-from workflows.exporter.upgrade_notes import collect_upgrade_notes
+from workflows.exporter.upgrade_notes import collect_upgrade_notes, is_upgrade
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.check_levels import missing_cel_warning
@@ -149,6 +150,8 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     changes = plan_updates(root, text_by_path)
     changes += plan_deletions(site, root, text_by_path)
     changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
+    if is_upgrade(changes):
+        changes = with_backstop_listed(root, changes)
     protect_edited_pools(site, root, select_files_of_pool(changes, only) if only else changes)
     if only:
         changes = list(restrict_to_pool(changes, only))

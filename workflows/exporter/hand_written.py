@@ -1,7 +1,8 @@
 """Check the kustomizations that the user maintains against the exported files.
 
-`export` never overwrites such a file. It reports each required edit as a `Todo`, and optional ones as notes. The only
-part that it edits, and only with `--image`, is the step image's entry under `images:`.
+`export` never overwrites such a file. It reports each required edit as a `Todo`, and optional ones as notes. It edits
+only the step image's entry under `images:`, with `--image`, and its own list of `resources` when the backstop becomes
+the default.
 
 Kustomize applies a `namespace:` to every object in the folder. A Role or a RolloutPermit would then end up in a
 namespace where nothing looks for it. No exported file can opt out, so the user must remove the field.
@@ -24,6 +25,7 @@ from workflows.exporter.changes import Change
 from workflows.exporter.disk import read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable
 from workflows.exporter.overlay import (
+    BACKSTOP_TEMPLATE_FILE,
     DRILL_FILE,
     KUSTOMIZATION_FILE,
     TEMPLATE_FILE,
@@ -239,6 +241,24 @@ def _read_exported_image_name(root: Path) -> str:
         if reference and not get_str(template, "name").startswith(HOOK_TEMPLATE_PREFIX):
             return re.sub(r"(:[^:/@]+)?(@.*)?$", "", reference, count=1)
     return ""
+
+
+def with_backstop_listed(root: Path, changes: list[Change]) -> list[Change]:
+    """Return the changes, with a new backstop's template added to a list of `resources` that is as `export` wrote it.
+
+    The user has not asked for that template, and without the entry its CronWorkflow would refer to nothing.
+    """
+    if not any(change.path.name == BACKSTOP_TEMPLATE_FILE and change.old is None for change in changes):
+        return changes
+
+    path = TEMPLATE_PATH.with_name(KUSTOMIZATION_FILE)
+    on_disk = read_normalized(root / path)
+    text = next((change.new for change in changes if change.path == path), on_disk) or ""
+    head, tail = f"\nresources:\n- {TEMPLATE_FILE}\n", f"- {DRILL_FILE}\nconfigurations:\n"
+    if head + tail not in text:
+        return changes
+    listed = text.replace(head + tail, f"{head}- {BACKSTOP_TEMPLATE_FILE}\n{tail}")
+    return [*(change for change in changes if change.path != path), Change(path, on_disk, listed)]
 
 
 def after_changes(user_kustomizations: Kustomizations, changes: list[Change]) -> Kustomizations:

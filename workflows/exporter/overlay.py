@@ -44,7 +44,7 @@ _USER_OWNED_HEADER = "# Yours: `capi-rollout export` wrote it once, and from now
 
 TEMPLATE_FILE = TEMPLATE_PATH.name
 DRILL_FILE = "capi-rollout-drill-workflowtemplate.yaml"
-_BACKSTOP_TEMPLATE_FILE = "capi-rollout-backstop-workflowtemplate.yaml"
+BACKSTOP_TEMPLATE_FILE = "capi-rollout-backstop-workflowtemplate.yaml"
 _MONITORING_FILES = {
     "PrometheusRule": "prometheus-rule-capi-rollout.yaml",
     "ConfigMap": "grafana-dashboard-capi-rollout.yaml",
@@ -169,7 +169,7 @@ def _argo_workflows_files(site: Site) -> Iterator[_File]:
     yield f"{folder}/{TEMPLATE_FILE}", [template.build_run_template(site, hook_templates)]
     yield f"{folder}/{DRILL_FILE}", [template.build_drill_template(site, hook_templates)]
     if site.backstop_mode:
-        yield f"{folder}/{_BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
+        yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
     yield f"{folder}/{kustomize.CONFIGURATION_FILE}", [kustomize.transformer_config(site)]
     if site.secrets:
         yield f"{folder}/{kustomize.SECRET_GENERATOR_FILE}", [kustomize.secret_generator(site)]
@@ -228,7 +228,7 @@ def _build_kustomizations(site: Site, rollout_files: Iterable[str]) -> Iterator[
 def _argo_kustomization(site: Site) -> Manifest:
     templates = [TEMPLATE_FILE]
     if site.backstop_mode:
-        templates.append(_BACKSTOP_TEMPLATE_FILE)
+        templates.append(BACKSTOP_TEMPLATE_FILE)
     return kustomize.template_kustomization(site, *templates, DRILL_FILE)
 
 

@@ -21,10 +21,12 @@ _CONNECTED_PRECONDITIONS = ("localVolumes", "allVolumes", "disruptionBudgets", "
 
 def collect_upgrade_notes(site: Site, changes: Iterable[Change]) -> list[str]:
     """Return the notes if these changes replace a WorkflowTemplate that lacks the safe defaults."""
-    for change in changes:
-        if change.path == TEMPLATE_PATH and change.old and SAFE_DEFAULTS_ANNOTATION not in change.old:
-            return describe_upgrade(site)
-    return []
+    return describe_upgrade(site) if is_upgrade(changes) else []
+
+
+def is_upgrade(changes: Iterable[Change]) -> bool:
+    old_templates = [change.old for change in changes if change.path == TEMPLATE_PATH and change.old]
+    return any(SAFE_DEFAULTS_ANNOTATION not in text for text in old_templates)
 
 
 def describe_upgrade(site: Site) -> list[str]:

@@ -16,8 +16,8 @@ FACTS = (
     "clusters.controlPlaneServiceAccount", "clusters.infrastructure",
 )  # fmt: skip
 """The keys that describe the site, or that a flag chooses. Any other key that `install` sets belongs in a default."""
-NO_SAFEGUARDS = {"bundle", "monitoring", "hosts.rebootFreed", "remediation.enabled"}
-"""The switches that are off by default. Each adds files, or lets a run act on a machine."""
+NO_SAFEGUARDS = {"argo.artifacts", "bundle", "monitoring", "hosts.rebootFreed", "remediation.enabled"}
+"""The switches that are off by default. Each adds files or artifacts, or lets a run act on a machine."""
 
 
 def schema_keys(node, definitions, path=()):
@@ -55,7 +55,7 @@ def is_fact_or_its_section(path):
 @pytest.mark.thorough
 @pytest.mark.parametrize("cluster", ["talos", "talos-community", "kubeadm"], indirect=True)
 def test_file_of_install_differs_from_the_shortest_only_in_facts(install, cluster, keys):
-    assert install("--no-apply", "--yes").exit_code == 0
+    assert install("--no-apply", "--no-sync-period", "--yes").exit_code == 0
     written = yaml.safe_load(Path("rollout.yaml").read_text())
     installed = load("rollout.yaml").model_dump(by_alias=True)
     shortest = Site.model_validate(SHORTEST).model_dump(by_alias=True)

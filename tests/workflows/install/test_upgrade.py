@@ -53,6 +53,22 @@ def test_export_lists_gains_and_needs_until_it_has_written_the_overlay(run, clus
     assert (NEWS in later, PATCH_COMMAND in later) == (False, False)
 
 
+@pytest.mark.parametrize("tag", ["1", "2"])
+def test_new_backstop_needs_no_edit_of_a_kustomization_that_is_as_it_was_exported(run, cluster, tag):
+    export_without_safe_defaults(run, image=CONFIG["image"] | {"tag": tag})
+    assert run("export", "--image").exit_code == 0
+    assert run("export", "--check").exit_code == 0
+
+
+def test_list_of_resources_that_the_user_has_changed_is_left_alone(run, cluster):
+    export_without_safe_defaults(run)
+    kustomization = Path(TEMPLATE_PATH.with_name("kustomization.yaml"))
+    edited = kustomization.read_text().replace("resources:\n", "resources:\n- ../mine\n")
+    kustomization.write_text(edited)
+    assert "capi-rollout-backstop-workflowtemplate.yaml" in run("export").stderr
+    assert kustomization.read_text() == edited
+
+
 def test_first_export_gains_nothing_but_names_the_health_patch(run, cluster):
     configure()
     output = run("export").stderr
@@ -92,8 +108,8 @@ def test_both_commands_say_that_the_other_stop_rule_is_ignored(run, install):
 
 
 @pytest.mark.parametrize("fails", [False, True])
-def test_nothing_that_starts_a_run_is_applied_before_the_gate(install, cluster, monkeypatch, fails):
-    configure(bundle=True)
+def test_nothing_that_starts_a_run_is_applied_before_the_gate(run, install, cluster, monkeypatch, fails):
+    export_without_safe_defaults(run, bundle=True)
     applied = []
 
     def kubectl(arguments, stdin=""):
