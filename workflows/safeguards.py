@@ -104,7 +104,7 @@ def _find_ungated_pools(site: Site, cluster: Cluster) -> tuple[str, ...]:
 def describe_safeguard_needs(site: Site) -> Iterator[str]:
     """Yield what the enabled safeguards need beyond the manifests. Only a cluster can show whether they have it."""
     preconditions = site.preconditions
-    reads_workload_cluster = preconditions.local_volumes or preconditions.workloads
+    reads_workload_cluster = preconditions.local_volumes or preconditions.workloads or preconditions.disruption_budgets
     if any(reads_workload_cluster or cluster_storage_entries(site, cluster) for cluster in site.enforced):
         yield CONNECT_NOTE
     if any(_holds_hosts_without_bmc(site, cluster) for cluster in site.enforced):

@@ -7,17 +7,16 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
-from guards.kube.access import infrastructure_kind
 from workflows import Fault, Site, simulate
 from workflows.cli import app
-from workflows.init import found, text
 from workflows.safeguards import CONNECT_NOTE, NO_BMC_NOTE, describe_disabled_safeguards, describe_safeguard_needs
 
 ROOT = Path(__file__).parents[3]
 EXAMPLE = yaml.safe_load((ROOT / "rollout.yaml").read_text())
 EXPANDED = Site.load(ROOT / "rollout.yaml").model_dump(by_alias=True)
 (HOMELAB,) = EXPANDED["clusters"]
-PRECONDITIONS = EXAMPLE["preconditions"]
+NO_ACCESS = dict.fromkeys(("disruptionBudgets", "localVolumes", "workloads"), False)
+NO_PRECONDITIONS = NO_ACCESS | dict.fromkeys(("references", "talosctl", "hosts", "images"), False)
 DOCKER = {
     "name": "lab",
     "infrastructure": {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"},
@@ -30,14 +29,8 @@ def example(**keys: Any) -> Site:
     return Site.model_validate(EXPANDED | keys)
 
 
-def test_example_has_the_safeguards_of_a_new_config_file() -> None:
-    site = example()
-    kind = infrastructure_kind("MetalMachine", "infrastructure.cluster.x-k8s.io", "v1alpha3")
-    cluster = found.Cluster("default", "homelab", (kind,), talos_release=(1, 13, 9))
-    new = yaml.safe_load(text.site(found.Runs("argo"), [cluster], site.image, bundle=True))
-    for key in ("bundle", "enforce", "protect", "tryHooks", "stopUntilSubmit", "preconditions", "hosts"):
-        assert EXAMPLE[key] == new[key], key
-    assert (site.backstop, list(describe_disabled_safeguards(site))) == (False, [])
+def test_example_has_every_safeguard() -> None:
+    assert list(describe_disabled_safeguards(example())) == []
 
 
 @pytest.mark.thorough
@@ -49,12 +42,12 @@ def test_broken_daemon_set_costs_the_example_one_machine() -> None:
 @pytest.mark.parametrize(
     ("keys", "lines"),
     [
-        ({"protect": True}, [OFF + "protect: strict"]),
-        ({"protect": False, "preconditions": {}}, [OFF + "protect, preconditions"]),
-        ({"preconditions": PRECONDITIONS | {"workloads": False, "nodeTest": False}}, [OFF + "preconditions.workloads"]),
-        ({"preconditions": PRECONDITIONS | {"hosts": False}}, [OFF + "preconditions.hosts"]),
-        ({"preconditions": PRECONDITIONS | {"hosts": False}, "hosts": {"rebootFreed": True}}, []),
-        ({"preconditions": PRECONDITIONS | {"hosts": False}, "clusters": [DOCKER]}, []),
+        ({"protect": True}, []),
+        ({"protect": False, "preconditions": NO_PRECONDITIONS}, [OFF + "protect, preconditions"]),
+        ({"preconditions": {"workloads": False, "nodeTest": False}}, [OFF + "preconditions.workloads"]),
+        ({"preconditions": {"hosts": False}}, [OFF + "preconditions.hosts"]),
+        ({"preconditions": {"hosts": False}, "hosts": {"rebootFreed": True}}, []),
+        ({"preconditions": {"hosts": False}, "clusters": [DOCKER]}, []),
         ({"clusters": [DOCKER | {"exempt": {"controlPlane": True}}]}, [OFF + "the gate for control-plane"]),
         ({"clusters": [DOCKER | {"controlPlaneProvider": "other"}]}, [OFF + "the gate for control-plane"]),
         (
@@ -76,9 +69,9 @@ def test_line_names_the_keys_that_are_off_and_the_clusters_if_they_differ(keys: 
     [
         ({}, [CONNECT_NOTE, NO_BMC_NOTE]),
         ({"hosts": {"rebootFreed": True}}, [CONNECT_NOTE]),
-        ({"preconditions": {"hosts": True, "waive": ["host-power"]}}, []),
-        ({"preconditions": {"hosts": True, "waive": ["host-power/one"]}}, [NO_BMC_NOTE]),
-        ({"preconditions": {}, "storage": [{"kind": "longhorn", "disks": "wiped"}]}, [CONNECT_NOTE]),
+        ({"preconditions": NO_ACCESS | {"waive": ["host-power"]}}, []),
+        ({"preconditions": NO_ACCESS | {"waive": ["host-power/one"]}}, [NO_BMC_NOTE]),
+        ({"preconditions": NO_PRECONDITIONS, "storage": [{"kind": "longhorn", "disks": "wiped"}]}, [CONNECT_NOTE]),
         ({"clusters": [DOCKER]}, [CONNECT_NOTE]),
         ({"enforce": False, "protect": False}, []),
     ],
@@ -90,7 +83,10 @@ def test_notes_name_only_what_the_enabled_safeguards_need(keys: Any, notes: list
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("config", "expected"),
-    [({"image": EXAMPLE["image"], "clusters": [DOCKER]}, f"{OFF}enforce (watch mode"), (EXAMPLE, "connect` once")],
+    [
+        ({"image": EXAMPLE["image"], "clusters": [DOCKER], "enforce": False}, f"{OFF}enforce (watch mode"),
+        (EXAMPLE, "connect` once"),
+    ],
 )
 def test_export_prints_them_beside_its_output(config: Any, expected: str, tmp_path: Path) -> None:
     (path := tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))

@@ -15,6 +15,7 @@ from tests.support.cli.fakeapi import kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
 from workflows.init import management
+from workflows.manifests.talosctl_image import talosctl_image
 from workflows.site import load
 
 BUSES = "/apis/argoproj.io/v1alpha1/namespaces/argo/eventbus"
@@ -180,7 +181,7 @@ def test_init_picks_talosctl_tag_from_newest_known_talos_version_in_the_cluster_
     }
     edit(cluster, "/apis/cluster.x-k8s.io/v1beta2/machines", lambda items: items.__setitem__(slice(None), [machine]))
     assert init().exit_code == 0
-    image = load(folder / "rollout.yaml").preconditions.talosctl
+    image = talosctl_image(load(folder / "rollout.yaml"))
     assert image is not None
     assert image.reference == f"ghcr.io/siderolabs/talosctl:{tag}"
 
@@ -190,7 +191,7 @@ def test_init_configures_a_talosctl_image_only_for_talos_clusters(
     run: Run, folder: Path, provider: str, tag: str | None
 ) -> None:
     assert run(*FLAGS, "--site", "new.yaml", "--provider", provider).exit_code == 0
-    image = load(folder / "new.yaml").preconditions.talosctl
+    image = talosctl_image(load(folder / "new.yaml"))
     assert (image and image.tag) == tag
 
 

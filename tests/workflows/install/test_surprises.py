@@ -91,7 +91,7 @@ def test_install_warns_of_replaced_machines_before_it_asks(install):
     assert "install the gate first" in result.stderr
 
     manifest = Path("overlay/management/homelab/talos-control-plane.yaml")
-    config.write_text(config.read_text().replace("v1.35.0", "v1.35.1"))
+    config.write_text(config.read_text().replace("v1.35.0", "v1.35.1", 1))
     output = install().stderr
     assert "replaces every machine of TalosControlPlane default/homelab-cp: version v1.35.0 → v1.35.1" in output
     assert "v1.35.1" not in manifest.read_text()
