@@ -254,12 +254,13 @@ def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | No
         if cluster.namespace in namespaces and not cluster.trigger:
             untriggered.append(f"{cluster.namespace}/{cluster.name}")
 
+    starts = _STARTS_BY_MODE.get(site.backstop_mode, BackstopStarts.LOST_EVENTS)
     values = {
         "namespaces": ",".join(namespaces),
         "controlPlanes": _format_control_planes(site, clusters, namespaces),
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
         "skipClusters": ",".join(untriggered),
-        "starts": _STARTS_BY_MODE.get(site.backstop_mode, BackstopStarts.LOST_EVENTS).value,
+        "starts": (starts if clusters else BackstopStarts.NOTHING).value,
         "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",
         "instanceId": site.argo.instance_id,

@@ -27,6 +27,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.registry import request_first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound, NotServed
 from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
+from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -123,14 +124,15 @@ class LostEventCheck:
             record = read_request_record(self.api, _lease_parameters(generation)) if is_listed else RequestRecord()
             if generation.is_recorded_in(record):
                 return BackstopReport(f"{generation} needs no further run")
-            run_exists = self._run_exists(self.parameters.workflow_namespace, generation.workflow_name)
+            run = self._find_run(generation.workflow_name)
+            has_active_run = run is not None and get_str(run, "status", "phase") not in FINISHED_PHASES
             changed_at = change_before_baseline(generation, record, self.backstop_created_at)
-            if changed_at and not run_exists:
+            if changed_at and not has_active_run:
                 if is_listed:
                     leave = partial(leave_to_a_person, generation=generation, since=changed_at)
                     update_request_record(self.api, _lease_parameters(generation), leave)
                 return BackstopReport(f"{generation} is older than the backstop or the gate, so it starts no run")
-            decision = decide_start(generation, run_exists, self.clock.now())
+            decision = decide_start(generation, run is not None, self.clock.now())
             return self._act_on_decision(generation, decision)
         except (KubeError, UnreadableLease) as error:
             return error_report(str(generation), error)
@@ -156,12 +158,11 @@ class LostEventCheck:
             return BackstopReport(f"{generation} already has run {generation.workflow_name}")
         return BackstopReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
 
-    def _run_exists(self, namespace: str, name: str) -> bool:
+    def _find_run(self, name: str) -> Object | None:
         try:
-            self.api.get(WORKFLOW, namespace, name)
+            return self.api.get(WORKFLOW, self.parameters.workflow_namespace, name)
         except NotFound:
-            return False
-        return True
+            return None
 
 
 def _lease_parameters(generation: ControlPlaneGeneration) -> Parameters:

@@ -89,6 +89,19 @@ def test_label_does_not_make_an_old_commit_new(install, provider, passes_before)
     assert not site.removed
 
 
+def test_commit_whose_run_was_terminated_in_the_queue_stays_held_after_that_workflow_is_gone(install):
+    site = install(None)
+    site.push("cp", "w")
+    run = site.runs[-1]
+    run.terminate()
+    add_backstop(site)
+    site.live(PASS)
+    relabel(site)
+    run.delete()
+    site.live()
+    assert not site.automatic_runs
+
+
 def test_restart_of_the_event_source_starts_no_rollout(install):
     site = with_held_commit(install)
     add_backstop(site)

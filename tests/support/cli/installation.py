@@ -180,6 +180,8 @@ def _exported(site: Site) -> list[Document]:
     ]
     for each in objects:
         each.update(READY if each["kind"] in ("Sensor", "EventSource") else {})
+        if each["kind"] == "CronWorkflow":
+            each["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
     (settings,) = (each for each in objects if each["kind"] == "ConfigMap")
     settings["metadata"] |= {"namespace": "argocd", "labels": {"app.kubernetes.io/part-of": "argocd"}}
     return objects
