@@ -128,7 +128,7 @@ def _check_export(site: Site, root: Path) -> list[str]:
     """Return the error or the warnings of an export to `root`, without writing anything."""
     # Imported late, because they load Hera, which is slow.
     from workflows.exporter import HandWritten, OtherImage, Unreadable, export
-    from workflows.exporter.gate_notes import crd_install_note
+    from workflows.exporter.gate_notes import HEALTH_PATCH_NOTE, crd_install_note
     from workflows.exporter.hand_written import kustomization_notes, read_kustomizations
     from workflows.exporter.setting_notes import manual_start_notes
 
