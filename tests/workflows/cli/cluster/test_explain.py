@@ -90,7 +90,11 @@ def soaking(lab: Enforced) -> None:
 SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "no run": (without_a_run, "The rollout of storage is held: no run is active.", f"{SUBMIT} --scope workers"),
     "soak": (soaking, "The rollout is waiting for a soak time to end.", "soaks for 2h"),
-    "hook": (pending_hook, "The rollout of storage is held: no run is active.", "the afterMachine hooks of storage-1"),
+    "hook": (
+        pending_hook,
+        "The rollout was stopped in the middle of a machine.",
+        "the afterMachine hooks of storage-1",
+    ),
     "check": (failing_check, "A health check holds the rollout.", "--machine storage-4"),
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),

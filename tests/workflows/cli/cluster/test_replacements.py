@@ -6,11 +6,15 @@ from typing import Any
 
 import pytest
 
+from guards.core.request_record import Ending
+from guards.kube.lease.requests import update_request_record
 from guards.simulator import faults
 from tests.support.cli.enforced import FIRST, SECOND, Enforced, commands_in
 from tests.support.cli.fakeapi import status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.guarded import CHECKS, SEEN, apply, supervise
+from tests.support.core.builders import parameters
+from tests.support.core.requests import recorded
 from tests.support.simulator import permit_edits
 from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN
@@ -92,7 +96,9 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "held")]
 
     assert run(*shlex.split(close)[1:], "--yes").exit_code == 0
-    assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "up-to-date")]
+    assert (replacements(lab), insights(lab, "replacement")) == ([], [])
+    assert len(insights(lab, "stopped")) == 1  # it holds the next commit
+    assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "degraded")]
 
 
 def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_deleted(
@@ -101,6 +107,7 @@ def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_de
     lab.commit(FIRST)
     supervise(lab, 5, checks="")
     lab.person.drop_workflow(RUN)
+    update_request_record(lab.person, parameters(), lambda _: recorded(Ending.LOST_POD))  # or it counts as stopped
     assert [(each["level"], each["commands"]) for each in insights(lab, "replacement")] == [("info", [])]
     lab.person.advance(3600)
     assert replacements(lab) == []
