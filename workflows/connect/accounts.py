@@ -1,6 +1,6 @@
 """The ServiceAccounts that runs need in a workload cluster, and their RBAC rules, which are called *grants*.
 
-They follow from the `Site`, the content of rollout.yaml. Only a cluster in enforce mode (`site.enforces`) gets grants
+They follow from the `Site`, the content of rollout.yaml. A cluster in watch mode gets no grants
 for hooks and preconditions.
 """
 

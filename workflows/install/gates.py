@@ -119,7 +119,7 @@ def describe_pending_changes(snapshot: Snapshot) -> list[str]:
 def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
     """Raise `CommandError` if the config file could release a held machine.
 
-    Otherwise, return a warning for each cluster that it switches from enforce mode to watch mode.
+    Otherwise, return a warning for each cluster that it switches to watch mode.
     """
     site = facts.site
     gated_clusters = find_gated_clusters(client, site)

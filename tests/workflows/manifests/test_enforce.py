@@ -124,12 +124,12 @@ def test_a_misspelt_name_in_worker_order_is_reported(site: Site, tmp_path: Path)
 def test_export_prints_the_kubectl_command_to_run_when_enforce_mode_is_turned_on_or_off(
     site: Site, watch_site: Site, tmp_path: Path
 ) -> None:
-    (enabled,) = export(site, tmp_path).notes
+    enabled, _health_patch = export(site, tmp_path).notes
     assert f"kubectl apply -f {tmp_path}/overlay/management/capi-rollout/gate-crd.yaml" in enabled
     assert export(site, tmp_path).notes == ()
 
     (disabled,) = export(watch_site, tmp_path).notes
-    assert disabled.startswith("Enforce mode ends for default/homelab."), "a misspelt name has the same effect"
+    assert disabled.startswith("The gate ends for default/homelab."), "a misspelt name has the same effect"
     assert disabled.endswith("kubectl delete validatingadmissionpolicybinding capi-rollout-gate.default.homelab")
     assert list(tmp_path.rglob("gate-*")) == []
 
