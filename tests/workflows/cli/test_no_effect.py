@@ -112,7 +112,12 @@ def test_export_accepts_kept_disks_under_another_provider(warnings):
 
 @pytest.mark.parametrize(
     ("enabled", "parameters", "count"),
-    [(True, {}, 1), (False, {}, 0), (True, {"remediate": "reboot"}, 0), (True, {"maxRemediations": 0}, 0)],
+    [
+        (True, {"remediate": "reboot-delete"}, 1),
+        (False, {"remediate": "reboot-delete"}, 0),
+        (True, {}, 0),
+        (True, {"remediate": "reboot-delete", "maxRemediations": 0}, 0),
+    ],
 )
 def test_export_warns_once_if_remediation_may_delete_data(warnings, enabled, parameters, count):
     storage = [{"kind": "rook", "disks": "wiped"}, {"kind": "linstor", "disks": "wiped"}]
