@@ -140,7 +140,7 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     A new run inherits:
 
     - how long each pool's replacements took, or else the typical duration from watch mode;
-    - the pools whose soak time or health checks an older release left unfinished;
+    - the pools whose soak time or health checks are unfinished, but have no replacement record;
     - the hooks that are suspected of making a check fail, because their effect outlasts the run;
     - the workloads that did not work, because a second failure can prevent another comparison;
     - what is known about the API server's clock, and how long machines were seen down;

@@ -154,7 +154,7 @@ class Ended:
     """
     updated: int | None = None  # the machines updated in place in the run so far; None if there are none
     causes: tuple[Finding, ...] = field(default=(), compare=False)
-    """The findings for which the step failed, with their remedies. Earlier releases recorded none."""
+    """The findings for which the step failed, with their remedies. Can be empty."""
     label: str = field(default="", compare=False)
     """The kind of failure with which the message begins, such as `refused`. Often empty."""
 

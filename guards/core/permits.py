@@ -45,7 +45,7 @@ class Permit:
     """When the admission policy stops accepting the permit.
 
     A run still counts an expired permit as usable until it is revoked. The policy ignores the expiry for a
-    DELETE, and the policy of an earlier release always does.
+    DELETE.
     """
 
     def has_expired(self, now: datetime) -> bool:

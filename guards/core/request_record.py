@@ -52,10 +52,6 @@ class Origin(StrEnum):
     def is_automatic(self) -> bool:
         return self in (Origin.TRIGGER, Origin.BACKSTOP)
 
-    @classmethod
-    def _missing_(cls, _value: object) -> "Origin":
-        return cls.OWN_WORKFLOW  # an unknown value from a later release; the backstop never continues this origin
-
 
 class Ending(StrEnum):
     """Why a run has ended."""
@@ -71,10 +67,6 @@ class Ending(StrEnum):
     """The Workflow object has grown too large for another machine."""
     HOLD = "hold"
     """The Cluster had the hold annotation."""
-
-    @classmethod
-    def _missing_(cls, _value: object) -> "Ending":
-        return cls.FAILED  # an unknown value from a later release
 
 
 HARMLESS_ENDINGS = (Ending.LOST_POD, Ending.FULL, Ending.HOLD)

@@ -4,5 +4,5 @@ Start at `ports`, which `api/` implements. `capi/` reads a Cluster into a Snapsh
 `lease/` has the lock and the stored state, and `permits` reads and writes the RolloutPermit.
 
 A new API request needs its kind in `access` and its rule in `rbac`; tests/workflows/manifests/test_rbac.py checks both.
-The `legacy` modules parse text that earlier releases stored, so their patterns must not change.
+`migrations/` converts stored data of earlier formats, and refuses that of newer ones.
 """

@@ -21,9 +21,10 @@ from guards.kube.capi.control_planes.registry import pool_kind
 from guards.kube.capi.updates import read_in_place_update
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_annotation, get_dict, get_list, get_owner, get_str, require_str
+from guards.kube.migrations.brake import migrate_brake
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX, PAUSED_ANNOTATION
+from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
 from guards.shared.values import Ready
 from workflows.live.edit import update_with_retry
 from workflows.terminal.person import whoami
@@ -32,7 +33,6 @@ _CONFIRM_ATTEMPTS = 20  # checks whether the MachineDeployment controller has co
 _CONFIRM_INTERVAL_SECONDS = 0.5
 FIELD_MANAGER = "capi-rollout"  # the API server derives it from the User-Agent; Flux does not revert its fields
 BRAKE_VALUE_PREFIX = "capi-rollout brake by "  # of the paused annotation; the user and the time follow
-_BRAKED_ANNOTATION = f"{KEY_PREFIX}braked"  # earlier releases put the author here, and paused with just "true"
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,15 +199,12 @@ def remove_pause_annotation(cluster: ManagementCluster, namespace: str, pause: P
 
 def read_brake_author(resource: Object) -> str:
     """Return the author and time of the object's pause. Empty unless `brake`, and nothing else, has set it."""
-    value = get_annotation(resource, PAUSED_ANNOTATION) or ""
+    value = get_str(migrate_brake(resource), PAUSED_ANNOTATION)
     other_managers = _annotation_managers(resource) - {FIELD_MANAGER}
     if other_managers:
         return ""  # another tool has set the annotation too
     if value.startswith(BRAKE_VALUE_PREFIX):
         return value.removeprefix(BRAKE_VALUE_PREFIX)
-    # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
-    if value == "true" and get_str(resource, "kind") != MACHINE_SET.name:
-        return get_annotation(resource, _BRAKED_ANNOTATION) or ""
     return ""
 
 
@@ -229,6 +226,6 @@ def _add_pause(resource: Object, value: str) -> Object | None:
 
 def _with_pause(resource: Object, value: str | None) -> Object:
     """Return the object with this value of the paused annotation. None removes it."""
-    changed = get_dict(resource, "metadata", "annotations") | {PAUSED_ANNOTATION: value, _BRAKED_ANNOTATION: None}
+    changed = migrate_brake(resource) | {PAUSED_ANNOTATION: value}
     annotations = {key: content for key, content in changed.items() if content is not None}
     return resource | {"metadata": resource["metadata"] | {"annotations": annotations}}

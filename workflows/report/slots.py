@@ -40,7 +40,7 @@ from guards.shared.values import Ready
 from workflows.report.record import Slot, Span
 
 _VACANT_STATES = (MachineState.DELETING, MachineState.ABSENT)
-_SHARED_SCOPE = "cluster"  # in a run of an earlier release, the control plane and the workers shared one budget
+_SHARED_SCOPE = "cluster"  # in a stored run whose control plane and workers shared one budget
 
 
 def build_slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine] = ()) -> tuple[Slot, ...]:

@@ -113,7 +113,7 @@ def _could_change_machines(poll: Poll) -> bool:
 def _last_run_covers(control_plane: Pool, generation: int, run: Submission, last_run: LastRun | None) -> bool:
     """Return whether the last run's result shows that this generation has had a run.
 
-    The request record can lack that run: an earlier release kept no record, and a run that was started for an earlier
+    The request record can lack that run: a Lease need not have a record, and a run that was started for an earlier
     commit may have rolled this generation out too.
     """
     if last_run is None or last_run.run_uid == run.uid:

@@ -184,7 +184,7 @@ def read_submission(workflow: Object, generation: str) -> Submission:
 def read_origin(workflow: Object, generation: str) -> Origin:
     """Return who has started the run. `generation` is its parameter `tcpGeneration`.
 
-    The Sensors of earlier releases do not annotate the runs that they create. A run therefore counts as triggered
+    A Sensor's run need not have an annotation. A run therefore counts as triggered
     if it has a generation, and nothing shows that a person submitted it.
     """
     submitter = get_annotation(workflow, SUBMITTED_BY) or ""

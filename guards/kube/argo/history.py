@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from guards.core.history import Ended, Event, EventsDropped, MachineChanged
 from guards.kube.argo.nodes import (
+    get_input,
     get_output,
     iter_step_pods,
     list_argo_nodes,
@@ -17,11 +18,12 @@ from guards.kube.argo.nodes import (
     sort_by_start_time,
 )
 from guards.kube.argo.synchronization import find_queue_periods
-from guards.kube.fields import creation_time, get_str, get_time
-from guards.kube.legacy_log import events_from_log
+from guards.kube.fields import creation_time, describe_object, get_str, get_time
+from guards.kube.migrations.log import events_from_log
+from guards.kube.migrations.newer import refuse_newer_contract
 from guards.kube.ports import Object
 
-_NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed, or it ran an earlier release"
+_NO_EVENTS_NOTE = "an attempt left no readable events: its pod was killed"
 
 _TIMESTAMPED_LINE = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")  # `MM-DD HH:MM:SS TEXT`, in UTC
 _TIMELINE_OUTPUT = "timeline"
@@ -40,8 +42,10 @@ class History:
 
 def read_history(workflow: Object) -> History:
     """Return the events of a finished Workflow, with notes on any that are missing. Raises Malformed."""
-    if not _end_events(workflow):  # an earlier release stored only its log
-        return _read_legacy_history(workflow)
+    contracts = (get_input(node, "contract") for node in list_argo_nodes(workflow))
+    refuse_newer_contract(describe_object(workflow), contracts)
+    if not _end_events(workflow):
+        return _read_history_from_log(workflow)
 
     events: list[Event] = []
     missing = []
@@ -59,8 +63,8 @@ def read_history(workflow: Object) -> History:
     return History(tuple(events), missing_part_messages=tuple(dict.fromkeys(missing)))
 
 
-def _read_legacy_history(workflow: Object) -> History:
-    events, _ = _parse_legacy_log(workflow)
+def _read_history_from_log(workflow: Object) -> History:
+    events, _ = _parse_log(workflow)
     # A line without a time is a note that log lines are missing.
     missing = [f"{line.step_name}: {line.text}" for line in read_log_lines(workflow) if line.logged_at is None]
     return History(tuple(events), tuple(missing))
@@ -70,7 +74,7 @@ def count_replaced_machines(workflow: Object) -> int | None:
     """Return how many machines a finished run replaced, or None if that was not recorded.
 
     Each step and the exit handler record the running total. Any of those may be lost, so the highest one is used.
-    Earlier releases recorded too low a total, so their replacements are also counted from the steps' stored logs.
+    Without events, the total can be too low, so the replacements are also counted from the steps' stored logs.
     """
     totals = []
     for node in list_argo_nodes(workflow):
@@ -81,7 +85,7 @@ def count_replaced_machines(workflow: Object) -> int | None:
     if end_events := _end_events(workflow):
         totals += [end.replaced for end in end_events if end.replaced is not None]
     else:
-        events, replaced_count = _parse_legacy_log(workflow)
+        events, replaced_count = _parse_log(workflow)
         if any(isinstance(event, MachineChanged) for event in events):
             totals.append(replaced_count)
     return max(totals, default=None)
@@ -93,7 +97,7 @@ def count_updated_machines(workflow: Object) -> int:
 
 
 def _end_events(workflow: Object) -> list[Ended]:
-    """Return each pod's `end` event. Empty if the image or the WorkflowTemplate is from an earlier release."""
+    """Return each pod's `end` event."""
     end_events = []
     for _, pod in iter_step_pods(workflow):
         end = read_end_event(pod)
@@ -102,8 +106,8 @@ def _end_events(workflow: Object) -> list[Ended]:
     return end_events
 
 
-def _parse_legacy_log(workflow: Object) -> tuple[list[Event], int]:
-    """Reconstruct the events and the number of replaced machines from the log that an earlier release stored."""
+def _parse_log(workflow: Object) -> tuple[list[Event], int]:
+    """Reconstruct the events and the number of replaced machines from the stored log."""
     lines = [(line.logged_at, line.text) for line in read_log_lines(workflow)]
     return events_from_log(lines, creation_time(workflow))
 

@@ -19,7 +19,6 @@ from datetime import timedelta
 from guards.core.gate.commands import CHECK_INSTALLATION, format_rerun_flags
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
-from guards.kube import legacy
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.hooks import is_failed_hook, read_hook_runs
 from guards.kube.argo.nodes import (
@@ -38,6 +37,7 @@ from guards.kube.argo.step_results import StepResult, read_steps
 from guards.kube.argo.unstarted import explain_unstarted_pods
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_str
+from guards.kube.migrations.messages import recover_findings, split_pause_commands
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase
@@ -337,11 +337,11 @@ def parse_failure_message(message: str, node: Object | None = None) -> Result | 
         result = Result(
             code, end_event.message, commands=end_event.commands, causes=end_event.causes, label=end_event.label
         )
-        return result if end_event.causes else legacy.recover_findings(result)
+        return result if end_event.causes else recover_findings(result)
 
     # The pod stored no matching event, so only the text of Argo's message is left to parse.
-    reason, commands = legacy.split_pause_commands(detail.strip() or f"ended with exit code {digits}")
-    return legacy.recover_findings(Result(code, reason, commands=commands))
+    reason, commands = split_pause_commands(detail.strip() or f"ended with exit code {digits}")
+    return recover_findings(Result(code, reason, commands=commands))
 
 
 def _failure_result(code: Exit, cause: str, remedy: Remedy) -> Result:

@@ -9,6 +9,7 @@
     request        what the last run was asked to do
 
 Unreadable data raises Malformed, and does not count as empty: a run that had forgotten a reboot could repeat it.
+Earlier formats are converted, and newer ones refused, by `guards.kube.migrations`.
 
 The state grows with the cluster. If it does not fit, the run state loses its per-machine details. The replacement
 durations are added last, and only if there is still room.
@@ -27,10 +28,10 @@ from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, Repl
 from guards.core.request_record import RequestRecord
 from guards.core.run_state import RunState
 from guards.exits import Exit
-from guards.kube import legacy
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe_object, get_annotation
-from guards.kube.migrations.stops import migrate_stop
+from guards.kube.fields import describe_object, get_annotation, get_dict
+from guards.kube.migrations.lease import migrate_outcome, migrate_request_record, migrate_run_state
+from guards.kube.migrations.newer import lost_keys, refuse_unknown_keys
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
@@ -42,6 +43,9 @@ PROGRESS_KEY = f"{PREFIX}progress"
 PACE_KEY = f"{PREFIX}pace"
 LAST_COPIES_KEY = f"{PREFIX}last-copies"
 REQUEST_KEY = f"{PREFIX}request"
+_KEYS = {_BUDGET_KEY, _INTENT_KEY, OUTCOME_KEY, PROGRESS_KEY, PACE_KEY, LAST_COPIES_KEY, REQUEST_KEY}
+_PROGRESS_KEYS = {"run", "step", "memory"}
+_RUN_STATE_KEYS = {stored_key(field) for field in fields(RunState)}
 
 _PLAUSIBLE_YEARS = range(2000, 3000)  # a stored timestamp outside these years counts as corrupt
 MAX_STATE_BYTES = 64 * 1024  # of all state annotations together; the API server rejects more than 256 KiB
@@ -51,6 +55,7 @@ _MAX_NOTIFICATION_IDS = 100  # kept when the run state must shrink; a notificati
 
 def parse_lease_state(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
+    _refuse_unknown_annotations(lease)
     remediations = _load_remediations(lease)
     progress: Object = load_annotation(lease, PROGRESS_KEY, Object) or {}
     return LeaseState(
@@ -66,9 +71,15 @@ def parse_lease_state(lease: Object) -> LeaseState:
 
 def parse_request_record(lease: Object) -> RequestRecord:
     """Parse the record of what the last run was asked to do. Raises Malformed."""
-    stored = load_annotation(lease, REQUEST_KEY, Object) or {}
-    record: RequestRecord = _validate_json(lease, REQUEST_KEY, RequestRecord, json.dumps(migrate_stop(stored)))
+    _refuse_unknown_annotations(lease)
+    stored = migrate_request_record(load_annotation(lease, REQUEST_KEY, Object) or {})
+    record: RequestRecord = _validate_json(lease, REQUEST_KEY, RequestRecord, json.dumps(stored))
     return record
+
+
+def _refuse_unknown_annotations(lease: Object) -> None:
+    keys = {key for key in get_dict(lease, "metadata", "annotations") if key.startswith(PREFIX)}
+    refuse_unknown_keys(describe_object(lease), keys - _KEYS)
 
 
 def _load_remediations(lease: Object) -> tuple[RemediationRecord, ...]:
@@ -93,13 +104,14 @@ def _require_unique(lease: Object, key: str, records: tuple[RemediationRecord, .
 
 
 def _load_last_run(lease: Object) -> LastRun | None:
-    """Parse the result of the last run, converting the formats of earlier releases. None if there is none."""
-    last_run: LastRun | None = load_annotation(lease, OUTCOME_KEY, LastRun)
-    if last_run is None:
+    """Parse the result of the last run. None if there is none."""
+    stored = load_annotation(lease, OUTCOME_KEY, Object)
+    if stored is None:
         return None
+    last_run: LastRun = _validate_json(lease, OUTCOME_KEY, LastRun, json.dumps(migrate_outcome(stored)))
     if last_run.exit is not None and last_run.exit not in set(Exit):
         raise _annotation_error(lease, OUTCOME_KEY, f"exit: {last_run.exit} is not an exit code of a run")
-    return legacy.convert_last_run(last_run, json.loads(get_annotation(lease, OUTCOME_KEY) or ""))
+    return last_run
 
 
 def _progress_field(lease: Object, progress: Object, key: str) -> str:
@@ -110,11 +122,14 @@ def _progress_field(lease: Object, progress: Object, key: str) -> str:
 
 
 def _parse_run_state(lease: Object, progress: Object) -> RunState | None:
-    """Parse the RunState in the progress annotation, converting the formats of earlier releases."""
+    """Parse the RunState in the progress annotation."""
     if not progress:
         return None
-    converted = legacy.convert_run_state(progress.get("memory"))
-    run_state: RunState = _validate_json(lease, PROGRESS_KEY, RunState, json.dumps(converted))
+    stored = migrate_run_state(progress.get("memory"))
+    if isinstance(stored, dict):  # the keys below these describe only the run that has saved them
+        unknown = (progress.keys() - _PROGRESS_KEYS) | (stored.keys() - _RUN_STATE_KEYS)
+        refuse_unknown_keys(describe_object(lease), (f"{PROGRESS_KEY}.{key}" for key in unknown))
+    run_state: RunState = _validate_json(lease, PROGRESS_KEY, RunState, json.dumps(stored))
     return run_state
 
 
@@ -146,7 +161,11 @@ def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
         location = ".".join(str(part) for part in problem["loc"]) or "all of it"
         raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
 
-    timestamp_error = next(_timestamp_errors(value, json.loads(text)), None)
+    raw = json.loads(text)
+    if schema not in (Object, RunState):
+        rewritten = _type_adapter(schema).dump_python(value, mode="json", by_alias=True)
+        refuse_unknown_keys(describe_object(lease), lost_keys(raw, rewritten, key))
+    timestamp_error = next(_timestamp_errors(value, raw), None)
     if timestamp_error:
         raise _annotation_error(lease, key, timestamp_error)
     return value

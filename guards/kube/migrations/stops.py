@@ -29,7 +29,8 @@ def migrate_stop(record: Object) -> Object:
     scopes = [*stop.get("scopes", ()), *(_scope_of(pool) for key in _POOL_MAPS for pool in stop.get(key, ()))]
     if record.get("ending") == "stopped":
         scopes += _SCOPES
-    return record | {"stop": {"scopes": sorted(set(scopes))}}
+    unknown = {key: value for key, value in stop.items() if key not in (*_POOL_MAPS, "interrupted")}
+    return record | {"stop": unknown | {"scopes": sorted(set(scopes))}}  # a newer form of stop must stay visible
 
 
 def _is_well_formed(stop: object) -> bool:

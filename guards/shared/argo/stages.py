@@ -49,7 +49,7 @@ class Stage(StrEnum):
     """The stages of one machine's replacement, in order."""
 
     CHECK_BEFORE = "check-before"
-    """No longer used, but still found in the Leases and Workflows of earlier releases."""
+    """No run enters this stage, but stored Leases and Workflows can have it."""
     PREPARE = "prepare"
     """The stage in which the `beforeRollout` and `beforeMachine` hooks run, before the machine is removed."""
     REPLACE = "replace"

@@ -8,7 +8,7 @@ import re
 
 PROGRAM = "capi-rollout"  # the installed CLI; if it was started under another name, its terminal output shows that one
 MODULE_COMMAND = "python -m workflows"
-"""The command that runs the CLI from a Git clone. Messages stored by earlier releases use this form."""
+"""The command that runs the CLI from a Git clone. Stored messages can use this form."""
 
 CLUSTERS = "clusters.cluster.x-k8s.io"
 MACHINES = "machines.cluster.x-k8s.io"

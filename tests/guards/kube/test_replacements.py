@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.replacements import Cause, Replacement, ReplacementRecords
+from guards.core.replacements import Replacement, ReplacementRecords
 from guards.kube.errors import Malformed
 from guards.kube.permits import format_timestamp, parse_replacement_records, serialize_replacement_records
 from tests.support.core.builders import CP, WORKERS
@@ -60,10 +60,6 @@ def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fie
 def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None:
     assert parse_replacement_records({"status": STATUS}) == RECORDS
     assert parse_replacement_records({}) == ReplacementRecords()
-
-
-def test_unknown_cause_in_a_stored_replacement_record_is_parsed_as_the_default_cause() -> None:
-    assert parse_replacement_records(with_entry(cause="new")).replacements == (opened("cp-1", cause=Cause.INFERRED),)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.kube.legacy import split_pause_commands
+from guards.kube.migrations.messages import split_pause_commands
 
 FAILED = Result(Exit.REFUSED, "two machines are down [G2]", commands=("kubectl one", "kubectl two"))
 

@@ -15,7 +15,7 @@ from guards.core.history import MachineState
 from guards.core.model import Machine
 from guards.kube.argo.nodes import get_output
 from guards.kube.lease.annotations import parse_lease_state
-from guards.kube.legacy_log import events_from_log
+from guards.kube.migrations.log import events_from_log
 from tests.support.core.builders import machine
 from tests.support.status.ended import report
 from workflows.live.run import parse_run

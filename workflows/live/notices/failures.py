@@ -117,7 +117,7 @@ def _diagnosis_command(situation: Situation, failure: RunFailure) -> str:
 
 
 def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy, ...]:
-    """Return the remedies for the machines' current state, then the stored ones. An earlier release stored none."""
+    """Return the remedies for the machines' current state, then the stored ones."""
     stored_remedies = failure.applicable_remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
     if not can_submit(situation):

@@ -57,7 +57,7 @@ def _successor_records(poll: Poll, group: PoolMachines, provisioned: list[Machin
 
 
 def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
-    """Return whether the pool has outdated machines, or an older version of this tool left checks unfinished."""
+    """Return whether the pool has outdated machines, or unfinished checks that no replacement record covers."""
     if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed_pool_uids:
         return True
     return any(machine.outdated_reasons for machine in group.machines)
@@ -89,7 +89,7 @@ def _inferred_record(poll: Poll, group: PoolMachines, name: str) -> Replacement:
 def _record_for_successor(poll: Poll, group: PoolMachines, successor: Machine) -> Replacement:
     """Return a record for a machine that seems to have replaced an unknown machine."""
     is_in_place = bool(update_marker(successor))
-    # Older versions of this tool kept their last permit, which proves that a newer machine is a successor.
+    # A stored permit without a record proves that a newer machine is a successor.
     # Any other machine may have served, and so counts as having been Ready.
     was_ready = is_in_place or not _is_newer_than_last_permit(poll, successor)
     record = _inferred_record(poll, group, successor.name)

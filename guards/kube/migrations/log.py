@@ -1,6 +1,6 @@
-"""Reconstruct the history of a run from the text log that an earlier release stored in its Workflow.
+"""Reconstruct the history of a run from the text log in a Workflow that has no events.
 
-Those releases recorded no events. They logged findings, the exit code, and machine counts for each scope: the control
+Such a log has findings, the exit code, and machine counts for each scope, which is the control
 plane, the workers or the whole cluster. A line names only the machines that are deleting or not Ready:
 
     workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)
@@ -12,8 +12,6 @@ where lines were dropped from the log. Counts are not compared across it.
 
 A machine that is not Ready can be a new one that is starting or an old one that has failed, so the log is read twice:
 first for hints as to which is which, and then line by line.
-
-The patterns describe what those releases wrote. Do not adapt them when a current log line is reworded.
 """
 
 import re
@@ -30,7 +28,7 @@ from guards.core.history import (
     MachineState,
     MachineWaiting,
 )
-from guards.kube.legacy import FINDING_LINE, parse_cited_rule, split_pause_commands
+from guards.kube.migrations.messages import FINDING_LINE, parse_cited_rule, split_pause_commands
 
 _COUNTS_LINE = re.compile(
     r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
@@ -47,7 +45,7 @@ _PROVISIONING = ("waiting for infrastructure", "no node yet")
 
 
 def events_from_log(lines: Sequence[tuple[datetime | None, str]], started_at: datetime) -> tuple[list[Event], int]:
-    """Convert an earlier release's log to events, and count the replaced machines. A line without a time is a gap."""
+    """Convert a log to events, and count the replaced machines. A line without a time is a gap."""
     trackers = _create_trackers([text for _, text in lines])
     at = started_at
     history: list[Event] = []

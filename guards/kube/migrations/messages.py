@@ -1,21 +1,16 @@
-"""Convert the status messages and Lease data of earlier releases to the current data model.
+"""Recover the fields of a result that is stored only as a status message.
 
-Earlier releases stored a run's result as plain text, where the current one stores JSON. Their Workflows and
-Leases must still be readable after an upgrade, so this module recovers the fields from that text.
-
-The patterns describe what those releases wrote. Do not adapt them when a current log line is reworded.
+That is so in Leases and Workflows of earlier formats, and for a pod that left no outputs.
 """
 
 import re
 from dataclasses import replace
 from itertools import takewhile
-from typing import Any, cast
+from typing import cast
 
-from guards.core.lease_state import LastRun
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.shared.argo.hooks import Phase
-from guards.shared.messages.remedies import Risk
 from guards.shared.messages.rules import RuleId
 from guards.shared.messages.text import split_clauses
 
@@ -37,8 +32,7 @@ _WAIVER = re.compile(r"add ([\w-]+/\S+) to preconditions\.waive")
 def split_pause_commands(message: str) -> tuple[str, tuple[str, ...]]:
     """Split a failed step's status message into the failure reason and the suggested commands for pausing the rollout.
 
-    Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
-    message for a step that left no outputs.
+    Truncated commands are dropped.
     """
 
     def closing_punctuation(match: re.Match[str]) -> str:
@@ -50,23 +44,6 @@ def split_pause_commands(message: str) -> tuple[str, tuple[str, ...]]:
     if pause_match is None or not pause_match["commands"]:
         return reason, ()
     return reason, tuple(pause_match["commands"].split("; "))
-
-
-def convert_last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
-    """Return the last run's result, converting the old format in which the pause commands were part of the message.
-
-    `stored` is the raw JSON from the Lease. Its keys reveal the format: older ones lack `commands` or `causes`.
-    """
-    if last.earlier_failed_run:
-        last = replace(last, earlier_failed_run=convert_last_run(last.earlier_failed_run, stored["earlier"]))
-    if "commands" not in stored:
-        message, commands = split_pause_commands(last.message)
-        last = replace(last, message=message, pause_commands=commands)
-
-    if "causes" in stored or last.exit in (None, Exit.DONE):
-        return last
-    result = recover_findings(last.result)
-    return replace(last, causes=result.causes, failure_label=result.label)
 
 
 def recover_findings(result: Result) -> Result:
@@ -115,35 +92,3 @@ def parse_cited_rule(reason: str) -> str:
     """Return the rule that the reason of a suspension cites, or ""."""
     match = FINDING_LINE.fullmatch(reason)
     return match["rule"] if match else ""
-
-
-def convert_run_state(stored: object) -> object:
-    """Convert the JSON of a run state that an earlier release stored to the current format.
-
-    Release 0.1 wrote `pins` instead of `pinned`. Older releases also stored a single `command` with each wait,
-    where there is now a list of `remedies`.
-    """
-    if not isinstance(stored, dict):
-        return stored
-    if "pins" in stored and "pinned" not in stored:
-        stored = {**stored, "pinned": stored["pins"]}
-    if isinstance(stored.get("waits"), list):
-        stored = {**stored, "waits": [_convert_wait(wait) for wait in stored["waits"]]}
-    return stored
-
-
-def _convert_wait(stored: object) -> object:
-    """Convert the `command` of a stored wait to a remedy. Return a wait without a command unchanged."""
-    if not isinstance(stored, dict) or not stored.get("command"):
-        return stored
-    if stored.get("rule") == "deadlock":
-        # Drop the stored advice, because the CLI lists the current remedies for a deadlock.
-        reason, _, _ = str(stored.get("reason")).partition("; next: ")
-        return {**stored, "reason": reason}
-
-    if stored.get("rule") in ("approval", "suspended"):
-        remedy = {"text": "let the run continue", "loss": Risk.NOTHING}
-    else:
-        remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
-    remedy["command"] = stored["command"]
-    return {**stored, "remedies": [remedy]}

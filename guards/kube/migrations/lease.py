@@ -1,0 +1,75 @@
+"""Convert the JSON in a Lease's annotations to today's format. `stops` does so for the stop of a request.
+
+Data of an unexpected shape is returned unchanged, so that validation refuses it.
+"""
+
+from dataclasses import asdict
+
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.kube.migrations.messages import recover_findings, split_pause_commands
+from guards.kube.migrations.stops import migrate_stop
+from guards.kube.ports import Object
+from guards.shared.messages.remedies import Risk
+
+_RETIRED_RUN_STATE_KEYS = {
+    "asked_at", "available_at_last_good", "calm", "conditions_met_at", "known", "looked_at", "missing", "never_ready",
+    "observes", "pins", "rolled", "seen", "server_ahead", "sight", "stable_at", "steady", "sustained",
+    "unreachable_since",
+}  # fmt: skip
+_RETIRED_REQUEST_KEYS = {"outdated_pools", "pools"}
+
+
+def migrate_request_record(record: Object) -> Object:
+    """Return the record without the specs that only a stop of certain specs needed."""
+    if isinstance(request := record.get("request"), dict):
+        record = record | {"request": _without(request, _RETIRED_REQUEST_KEYS)}
+    return migrate_stop(record)
+
+
+def migrate_outcome(outcome: Object) -> Object:
+    """Return a run's result with its `commands` and `causes`, which were once only parts of its `sentence`."""
+    if isinstance(earlier := outcome.get("earlier"), dict):
+        outcome = outcome | {"earlier": migrate_outcome(earlier)}
+    sentence, code = outcome.get("sentence"), outcome.get("exit")
+    if not isinstance(sentence, str):
+        return outcome
+
+    if "commands" not in outcome:
+        sentence, commands = split_pause_commands(sentence)
+        outcome = outcome | {"sentence": sentence, "commands": commands}
+    if "causes" in outcome or code == Exit.DONE or code not in list(Exit):
+        return outcome
+    result = recover_findings(Result(Exit(code), sentence))
+    return outcome | {"causes": list(map(asdict, result.causes)), "label": result.label}
+
+
+def migrate_run_state(stored: object) -> object:
+    """Return a run state with `pinned` in place of `pins`, and with `remedies` in place of each wait's `command`."""
+    if not isinstance(stored, dict):
+        return stored
+    if "pins" in stored:
+        stored = {"pinned": stored["pins"], **stored}
+    if isinstance(stored.get("waits"), list):
+        stored = stored | {"waits": [_migrate_wait(wait) for wait in stored["waits"]]}
+    return _without(stored, _RETIRED_RUN_STATE_KEYS)
+
+
+def _migrate_wait(stored: object) -> object:
+    if not isinstance(stored, dict) or not stored.get("command"):
+        return stored
+    if stored.get("rule") == "deadlock":
+        # Drop the stored advice, because the CLI lists the current remedies for a deadlock.
+        reason, _, _ = str(stored.get("reason")).partition("; next: ")
+        return {**stored, "reason": reason}
+
+    if stored.get("rule") in ("approval", "suspended"):
+        remedy = {"text": "let the run continue", "loss": Risk.NOTHING}
+    else:
+        remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
+    remedy["command"] = stored["command"]
+    return {**stored, "remedies": [remedy]}
+
+
+def _without(stored: Object, keys: set[str]) -> Object:
+    return {key: value for key, value in stored.items() if key not in keys}
