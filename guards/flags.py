@@ -16,7 +16,7 @@ from typing import Any, NoReturn, TypeVar
 from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
-from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS, Parameters
+from guards.parameters import CONTRACT, KNOBS, USER_PARAMETER_SPECS, Parameters
 from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.parameter_specs import ParameterSpec
 from guards.shared.site_values import read_site_values
@@ -38,6 +38,7 @@ FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_SPECS)
 """Every flag: the parameters of a run (`KNOBS`), and those of `backstop`, the periodic search for missed runs."""
 _SPEC_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
 
+_ALIGN_VERSIONS = "bring both to the same release (set `image` in rollout.yaml, capi-rollout export, then sync)"
 Model = TypeVar("Model", bound=BaseModel)
 
 
@@ -258,22 +259,19 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
 def _validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
     """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release.
 
-    The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image, which
-    supports two: `CONTRACT` and the newer `ENFORCING_CONTRACT`.
+    The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image.
     """
     contract = texts.get("contract", CONTRACT)
-    if contract not in (CONTRACT, ENFORCING_CONTRACT):
+    if contract != CONTRACT:
         raise BadInput(
-            f"the WorkflowTemplate uses contract {contract!r}, this image {ENFORCING_CONTRACT!r}: "
-            "bring both to the same release (capi-rollout export, then sync)",
+            f"the WorkflowTemplate uses contract {contract!r}, this image {CONTRACT!r}: {_ALIGN_VERSIONS}",
             Exit.CONTRACT,
         )
 
     unknown = sorted(set(texts) - {spec.name for spec in specs})
     if unknown:
         raise BadInput(
-            f"the WorkflowTemplate sends {', '.join(unknown)}, which this image does not know: "
-            "bring both to the same release (capi-rollout export, then sync)",
+            f"the WorkflowTemplate sends {', '.join(unknown)}, which this image does not know: {_ALIGN_VERSIONS}",
             Exit.CONTRACT,
         )
     try:

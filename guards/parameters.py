@@ -39,10 +39,11 @@ from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, parse_
 from guards.shared.storage import parse_storage, parse_volumes
 from guards.shared.windows import parse_windows
 
-CONTRACT = "1"
-"""Version of the contract between WorkflowTemplate and image: parameter names, verbs, output files."""
-ENFORCING_CONTRACT = "2"
-"""The version for a WorkflowTemplate with Argo steps for each machine. An image too old to run them refuses it."""
+CONTRACT = "3"
+"""Version of the contract between WorkflowTemplate and image: parameters and their meaning, verbs, output files.
+
+An image refuses a template with any other version.
+"""
 
 DEFAULT_REMEDIATIONS = "2"
 """The default of `maxRemediations` where remediation is enabled."""

@@ -94,7 +94,6 @@ class RoundParameters(BaseModel):
     round: Count = Field(description="With a stage, the number of the round.")
     sequence: str = Field(description="The id of the rounds that this one belongs to.")
     stage: Stage | None = Field(None, description="The stage to wait in. Without one, wait for the next round.")
-    chained: bool = Field(False, description="Wait until hooks are due or the following round begins, and pass it on.")
     contract: str = CONTRACT
     workflow_name: OptionalName
     workflow_namespace: OptionalName

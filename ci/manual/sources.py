@@ -11,7 +11,6 @@ from ci.manual.examples import is_example, write_example
 
 PAGES = ("*.md", "docs/**/*.md", "ci/**/*.md", "examples/*/README.md")
 DIAGRAM = re.compile(r"^```mermaid\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-UNSEARCHED = "---\nsearch: {exclude: true}\n---\n"
 
 
 class BrokenLink(Exception):
@@ -36,7 +35,7 @@ def stage(root: Path, folder: Path, files_url: str | None) -> None:
                 elif target.suffix != ".md":  # the generator checks the links between pages
                     text = _to_forge(text, link, target, files_url)
             text = translated(_with_drawn_diagrams(text, copy))
-            copy.write_text(UNSEARCHED + text if text.startswith("Moved to ") else text, encoding="utf-8")
+            copy.write_text(text, encoding="utf-8")
 
 
 def _local_links(text: str) -> Iterator[tuple[str, str]]:

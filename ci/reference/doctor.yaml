@@ -132,6 +132,3 @@ undrained:
 volumes:
   means: For every bound volume in the workload cluster, `storage` or `volumes` says [what protects its data](storage.md).
   do: See [unguarded-volume](#unguarded-volume).
-workloads:
-  means: In enforce mode, you have set [`preconditions.workloads`](workloads.md). If it is `true`, the RolloutPermit CRD is new enough for it.
-  do: Set the key to `true` and run `capi-rollout install`, or set it to `false` to end the warning.

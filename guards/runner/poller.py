@@ -21,6 +21,7 @@ from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError, Malformed, Unreachable
+from guards.kube.migrations.newer import NewerFormat
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.probes.prober import MAX_EVALUATION_TIME, SLOW_EVALUATION, Prober
@@ -77,6 +78,8 @@ class Poller:
         while True:
             try:
                 answer = request()
+            except NewerFormat:
+                raise  # no retry can read it
             except (Unreachable, Malformed) as error:
                 if not is_outage_handled:
                     is_outage_handled = self.on_outage()

@@ -5,11 +5,10 @@ the rollout decides when hooks are due, but a pod cannot call an Argo template. 
 the Lease, which this pod only reads. This pod then ends with output parameters, from which Argo starts the hooks. The
 nodes in the Workflow's status tell whether the supervising step has ended.
 
-With `parameters.chained`, the last pod of one round also waits for the next round. The WorkflowTemplates of earlier
-releases have a loop instead, with one pod for each stage.
+The last pod of one round also waits for the next round.
 
 The stages are ordered by `Stage.rank`. Hooks run in two of them: PREPARE, before the removal, and FINISH, after it. For
-example, chained pods follow a machine with an `afterMachine` hook like this:
+example, the pods follow a machine with an `afterMachine` hook like this:
 
 1. A pod without `parameters.stage` waits for the first round, and outputs its details (`_wait_for_next_round`).
 2. The next pod waits until the round reaches FINISH (`_follow_round`). It outputs the *call*, a string with the names
@@ -101,8 +100,7 @@ def _wait_for_next_round(
         if observation.has_step_ended:
             break
 
-    if parameters.chained:
-        journal.write_outputs({ROUND: NO_ROUND})
+    journal.write_outputs({ROUND: NO_ROUND})
     if observation.final_step_phase == "Succeeded":
         return Result(Exit.DONE, "no further machine")
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
@@ -117,11 +115,8 @@ def _write_round_outputs(round_: Round, journal: Journal, parameters: RoundParam
         STAGES_INPUT: " ".join(round_.optional_stages),
         **_hook_call_outputs(round_),
     }
-    if parameters.chained:
-        fields = [round_details.get(name, "") for name in ROUND_FIELDS]
-        journal.write_outputs({ROUND: ROUND_SEPARATOR.join(fields)})
-    else:  # the template of an earlier release has a loop, and this output adds an iteration to it
-        journal.write_outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
+    fields = [round_details.get(name, "") for name in ROUND_FIELDS]
+    journal.write_outputs({ROUND: ROUND_SEPARATOR.join(fields)})
     if not parameters.stage:  # a pod that only waited for the round also outputs each detail separately
         journal.write_outputs(round_details)
 
@@ -143,7 +138,7 @@ def _follow_round(
                 return _not_complete("the step has started again")
         elif round_.abandoned_reason:
             return _not_complete(round_.abandoned_reason)
-        elif round_.is_finished and parameters.chained:
+        elif round_.is_finished:
             journal.log_new_lines(clock.now(), f"{round_.machine_name}: complete; waiting for the next machine")
             remaining = chain([observation], observations)  # this observation may already show the next round
             next_result = _wait_for_next_round(remaining, round_.number, journal, parameters)
@@ -167,9 +162,9 @@ def _not_complete(reason: str) -> Result:
 def _must_pod_end(round_: Round, parameters: RoundParameters) -> bool:
     """Return whether the round has moved to a stage for which this pod must end.
 
-    A chained pod ends early only so that Argo can start hooks. Any other pod ends whenever its stage has passed.
+    A pod ends early only so that Argo can start hooks.
     """
-    if parameters.chained and not round_.stage.runs_hooks:
+    if not round_.stage.runs_hooks:
         return False
     pod_stage = parameters.stage or Stage.DONE
     return round_.stage.rank > pod_stage.rank

@@ -5,12 +5,17 @@ from dataclasses import replace
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.errors import Invalid
-from guards.kube.permits import STATUS_FIELDS
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
 from guards.simulator import stored
 from guards.simulator.state import ClusterState
 from guards.simulator.stored import StoredObject
+
+STATUS_FIELDS = {
+    "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
+    "clusterUID", "currentSetsExpireAt", "passed", "workloads",
+}  # fmt: skip
+"""The fields that the CRD declares in the RolloutPermit's status."""
 
 
 def install_gate(world: ClusterState) -> None:

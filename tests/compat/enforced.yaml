@@ -10,7 +10,6 @@ backstop: continue
 backstopPing: capi-rollout-ping
 protect: strict
 tryHooks: true
-stopUntilSubmit: true
 syncPeriod: 1m
 serviceAccounts: [submitter, guards]
 preconditions:

@@ -85,12 +85,7 @@ def commands(command: Any, name: str = "cli") -> Traits:
         yield from commands(subcommand, f"{name} {word}")
 
 
-def step_program() -> Traits:
-    for action in import_module("guards.flags")._parser()._actions:
-        yield from (("step arguments", word) for word in action.option_strings or action.choices or ())
-    for knob in import_module("guards.parameters").KNOBS:
-        traits = knob.flag, knob.env, f"default {knob.default}", *(f"choice {each}" for each in knob.choices or ())
-        yield from ((f"step parameter {knob.name}", trait) for trait in traits)
+def exit_codes() -> Traits:
     yield from (("exit codes", str(code.value)) for code in import_module("guards.exits").Exit)
 
 
@@ -133,18 +128,14 @@ def schema(name: str, node: Any, definitions: dict[str, Any], *, is_input: bool)
 
 
 def schemas() -> Traits:
-    if "schema" in root_command().commands:
-        config, status = cli("schema"), cli("schema", "status")
-        yield from schema("status", status, status["$defs"], is_input=False)
-    else:  # the first release has no such command
-        config = import_module("workflows.site").Site.model_json_schema()
+    config, status = cli("schema"), cli("schema", "status")
+    yield from schema("status", status, status["$defs"], is_input=False)
     yield from schema("config", config, config["$defs"], is_input=True)
 
 
 def packaging(checkout: Path) -> Traits:
     project = tomllib.loads((checkout / "pyproject.toml").read_text())["project"]
     yield from (("console scripts", name) for name in project.get("scripts", ()))
-    yield from (("extras", name) for name in project.get("optional-dependencies", ()) if name != "dev")
 
 
 def documented_names(checkout: Path) -> set[str]:
@@ -188,25 +179,19 @@ def python_api(names: Iterable[str]) -> Traits:
             yield from signature(f"python {name}.{member}", getattr(thing, member, None))
 
 
-def workflow_template(name: str, spec: dict[str, Any], *, internals: bool) -> Traits:
-    """Yield the public interface of a WorkflowTemplate: its mutex, its parameters and its documented step templates.
-
-    With `internals`, yield all step templates and their parameters.
-    """
+def workflow_template(name: str, spec: dict[str, Any]) -> Traits:
+    """Yield the public interface of a WorkflowTemplate: its mutex, its parameters and its documented step templates."""
     yield name, f"lock {json.dumps(spec.get('synchronization'), sort_keys=True)}"
     for each in spec.get("arguments", {}).get("parameters", ()):
         yield name, each["name"]
         yield name, f"{each['name']}={each['value']}" if "value" in each else f"requires {each['name']}"
         yield from ((name, f"{each['name']} choice {choice}") for choice in each.get("enum", ()))
     for template in spec["templates"]:
-        if internals or template["name"] in DOCUMENTED_TEMPLATES:
+        if template["name"] in DOCUMENTED_TEMPLATES:
             yield f"{name} {template['name']}", ""
-        for side in ("inputs", "outputs") if internals else ():
-            for each in template.get(side, {}).get("parameters", ()):
-                yield f"{name} {template['name']}", f"{side}.{each['name']}"
 
 
-def exported(name: str, config: str, folder: Path, *, internals: bool = True) -> Traits:
+def exported(name: str, config: str, folder: Path) -> Traits:
     folder.mkdir()
     (folder / "rollout.yaml").write_text(config, encoding="utf-8")
     yield from shape("json export", cli("export", "--site", folder / "rollout.yaml", "-o", "json"))
@@ -217,11 +202,9 @@ def exported(name: str, config: str, folder: Path, *, internals: bool = True) ->
                 continue
             identity = f"{item['kind']}/{item['metadata']['name']}"
             yield f"{name} objects", identity
-            if "cluster.x-k8s.io/" in item["apiVersion"]:
-                yield f"{name} {identity}", json.dumps(item, sort_keys=True)
             if item["kind"] == "WorkflowTemplate":
-                yield from workflow_template(f"{name} {identity}", item["spec"], internals=internals)
-            if item["kind"] == "CustomResourceDefinition" and not internals:
+                yield from workflow_template(f"{name} {identity}", item["spec"])
+            if item["kind"] == "CustomResourceDefinition":
                 for version in item["spec"]["versions"]:
                     fields = version["schema"]["openAPIV3Schema"]
                     yield from schema(f"{name} {identity} {version['name']}", fields, {}, is_input=True)
@@ -230,8 +213,7 @@ def exported(name: str, config: str, folder: Path, *, internals: bool = True) ->
 def exports(config: str, scratch: Path) -> Traits:
     """Yield the interface of the manifests exported from this rollout.yaml text.
 
-    The config is exported twice: unchanged, and with the periodic resync, remediation and a badly formatted Talos patch
-    added.
+    The config is exported twice: unchanged, and `with_options`.
     """
     example = scratch / "example"
     yield from exported("export", config, example)
@@ -243,10 +225,28 @@ def exports(config: str, scratch: Path) -> Traits:
         verified = cli("verify", "overlay", "-o", "json", code=3)
     yield from shape("json verify", verified)
 
+    yield from exported("export+options", with_options(config), scratch / "options")
+
+
+def with_options(config: str) -> str:
+    """Return a config file with the backstop, remediation and a badly formatted Talos patch added."""
     changed = yaml.safe_load(config) | {"backstop": True, "remediation": {"enabled": True}}
     for pool in (changed["clusters"][0]["controlPlane"], *changed["clusters"][0]["workers"]):
         pool.setdefault("strategicPatches", []).append(UNTIDY_PATCH)
-    yield from exported("export+options", yaml.safe_dump(changed, sort_keys=False), scratch / "options")
+    return yaml.safe_dump(changed, sort_keys=False)
+
+
+def cluster_api_objects(config: str, folder: Path) -> dict[str, Any]:
+    """Export a config file into a new folder, and return its Cluster API objects by KIND/NAME."""
+    folder.mkdir()
+    (folder / "rollout.yaml").write_text(config, encoding="utf-8")
+    cli("export", "--site", folder / "rollout.yaml", "-o", "json")
+    objects = {}
+    for path in sorted(folder.glob("overlay/**/*.yaml")):
+        for item in yaml.load_all(path.read_bytes(), yaml.CSafeLoader):
+            if "metadata" in item and "cluster.x-k8s.io/" in item["apiVersion"]:
+                objects[f"{item['kind']}/{item['metadata']['name']}"] = item
+    return objects
 
 
 def workflow(name: str, manifest: dict[str, Any]) -> Traits:
@@ -283,7 +283,7 @@ def library(path: Path) -> Traits:
     ):
         yield f"call {function}", f"{type(each).__name__} {each.namespace}/{each.name or each.generate_name}"
     yield from workflow("call hera_workflow", one_run.to_dict())
-    yield from workflow_template("call hera_workflow_template", template.to_dict()["spec"], internals=False)
+    yield from workflow_template("call hera_workflow_template", template.to_dict()["spec"])
     yield "call hera_workflow_template", f"entrypoint {template.entrypoint}"
 
 
@@ -305,17 +305,16 @@ def enforced_site(config: str, folder: Path) -> Traits:
     """Yield the interface of the exported manifests and the Python API for a config that uses every feature of enforce
     mode.
     """
-    yield from exported("export+enforce", config, folder, internals=False)
+    yield from exported("export+enforce", config, folder)
     yield from library(folder / "rollout.yaml")
-    if "serviceAccounts" in yaml.safe_load(config):  # earlier releases have no rollout steps
-        yield from own_workflow(folder / "rollout.yaml")
+    yield from own_workflow(folder / "rollout.yaml")
 
 
 def describe(checkout: Path, configs: dict[str, str], names: Iterable[str], scratch: Path) -> Interface:
     """Return the public interface of a checkout: CLI, schemas, packaging, Python API and exported manifests.
 
-    `configs` holds the content of `rollout.yaml` and, for a release with enforce mode, of `enforced.yaml`.
+    `configs` holds the content of `rollout.yaml` and of `enforced.yaml`.
     """
-    static = commands(root_command()), step_program(), schemas(), packaging(checkout), python_api(names)
-    enforced = [enforced_site(configs["enforced.yaml"], scratch / "enforced")] if "enforced.yaml" in configs else []
-    return collect(*static, rehearsals(), exports(configs["rollout.yaml"], scratch), *enforced)
+    static = commands(root_command()), exit_codes(), schemas(), packaging(checkout), python_api(names)
+    enforced = enforced_site(configs["enforced.yaml"], scratch / "enforced")
+    return collect(*static, rehearsals(), exports(configs["rollout.yaml"], scratch), enforced)

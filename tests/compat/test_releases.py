@@ -10,14 +10,48 @@ from tests.compat.interface import Interface, breaks, collect, commands, describ
 RELEASES = sorted(Path(__file__).with_name("releases").glob("*.json"))
 
 ACCEPTED = {
-    "cli verify --since: lost default HEAD",  # still HEAD, but no longer declared in the option
-    "config.notify.urlSecret: removed",  # 5176d21 rejected any value but null, which is still accepted
-    "config.notify{}: now requires receiver",  # `notify: {}` is still accepted
-    "call hera_workflow: lost annotation capi-rollout/submitted-by",  # it named the author of every later run
-    # Anybody could register that name. An export keeps it for a kustomization that matches on it.
-    "config.image.name: lost default ghcr.io/capi-rollout/guards",
+    # The safeguards are the defaults.
+    "config.backstop: lost default False",
+    "config.controlPlaneProvider: lost default talos",
+    "config.enforce: lost default False",
+    "config.preconditions.allVolumes: lost default False",
+    "config.preconditions.hosts: lost default False",
+    "config.preconditions.images: lost default False",
+    "config.preconditions.localVolumes: lost default False",
+    "config.preconditions.nodeTest: lost default False",
+    "config.preconditions.references: lost default False",
+    "config.preconditions.workloads: lost default False",
+    "config.protect: lost default False",
+    "config.tryHooks: lost default False",
+    "python workflows.Site: lost backstop=False",
+    "python workflows.Site: lost controlPlaneProvider='talos'",
+    "python workflows.Site: lost enforce=False",
+    "python workflows.Site: lost protect=False",
+    "python workflows.Site: lost tryHooks=False",
+    # Remediation only reboots by default.
+    "call hera_workflow_template: lost remediate=reboot-delete",
+    "export WorkflowTemplate/capi-rollout-drill: lost remediate=reboot-delete",
+    "export WorkflowTemplate/capi-rollout-orchestrator: lost remediate=reboot-delete",
+    "export+enforce WorkflowTemplate/capi-rollout-drill: lost remediate=reboot-delete",
+    "export+enforce WorkflowTemplate/capi-rollout-orchestrator: lost remediate=reboot-delete",
+    "export+options WorkflowTemplate/capi-rollout-drill: lost remediate=reboot-delete",
+    "export+options WorkflowTemplate/capi-rollout-orchestrator: lost remediate=reboot-delete",
+    # There is one rule for stops. A migration ignores the key.
+    "config.stopUntilSubmit: removed",
+    "python workflows.Site: lost stopUntilSubmit",
+    "python workflows.Site: lost stopUntilSubmit=False",
+    # `protect` has one level.
+    "python workflows.Site.is_strict: removed",
+    # Rehearsals run under the gate, so these end with other exit codes.
+    "rehearsals: lost all-in-place:3",
+    "rehearsals: lost hands-off:4",
+    "rehearsals: lost machine-paused:4",
+    "rehearsals: lost scaled:3",
+    "rehearsals: lost second-commit:0",
+    "rehearsals: lost slow-nodes:3",
+    "rehearsals: lost too-late-nodes:3",
 }
-"""Known interface differences that are not breaking changes."""
+"""The intended breaks. The changelog lists each."""
 
 
 @pytest.mark.thorough

@@ -220,7 +220,7 @@ def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> No
 
 def test_health_checks_parameter_is_encoded_exactly_as_in_the_earlier_release(tmp_path: Path) -> None:
     config = tmp_path / "rollout.yaml"
-    config.write_text(json.loads((HERE / "releases/de0afab.json").read_text())["enforced.yaml"])
+    config.write_text(json.loads((HERE / "configs/de0afab.json").read_text())["enforced"]["config"])
     site = Site.load(config)
     assert site.own_parameters(site.clusters[0])["checks"] == stored("parameters")["checks"]
 

@@ -91,9 +91,10 @@ def test_all_invalid_step_parameters_are_reported_in_one_error() -> None:
         read_parameters({"clusterName": "x", "scope": "y", "pollInterval": "30"})
 
 
-def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation() -> None:
-    with pytest.raises(BadInput, match="contract '3'") as caught:
-        read_parameters({"contract": "3", "clusterName": "?", "new": "1"})
+@pytest.mark.parametrize("contract", ["1", "2", "4", ""])
+def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation(contract: str) -> None:
+    with pytest.raises(BadInput, match=f"contract '{contract}'.*capi-rollout export") as caught:
+        read_parameters({"contract": contract, "clusterName": "?", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
 
 
@@ -179,7 +180,7 @@ def test_error_for_invalid_value_states_what_is_expected(texts: dict[str, str], 
 
 
 def test_periodic_resync_command_reads_its_own_parameters_and_ignores_those_of_rollout_steps(tmp_path: Path) -> None:
-    path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="1")
+    path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="3")
     pod = {"CAPI_ROLLOUT_NODE_NAME": "node-1", "CAPI_ROLLOUT_CLUSTER_NAME": "x"}
 
     rounds = read_command(["backstop", path], pod).parameters
@@ -208,7 +209,7 @@ def test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error(
 
 
 def test_backstop_exits_78_on_a_version_mismatch_between_workflow_template_and_image(tmp_path: Path) -> None:
-    path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="3")
+    path = file(tmp_path / "p.json", namespaces="default", workflowNamespace="argo", contract="2")
     with pytest.raises(BadInput) as caught:
         read_command(["backstop", path], {})
     assert caught.value.exit is Exit.CONTRACT

@@ -48,10 +48,8 @@ def test_each_attempt_of_a_release_builds_and_deploys_a_manual_of_its_own() -> N
     assert inputs["actions/deploy-pages"] == {"artifact_name": name}
 
 
-def test_kubernetes_client_is_a_default_dependency_and_previously_released_pip_extras_still_exist() -> None:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+def test_kubernetes_client_is_a_default_dependency() -> None:
     assert "kubernetes" in {each.partition(">")[0] for each in DEPENDENCIES}
-    assert {"kubeconfig", "workflows"} <= project["optional-dependencies"].keys()
 
 
 @pytest.mark.parametrize("config", ["rollout.yaml", "ci/cluster/site/rollout.yaml"])

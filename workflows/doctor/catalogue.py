@@ -333,14 +333,6 @@ CHECKS = (
         evaluate=workloads.check_volumes,
     ),
     DoctorCheck(
-        name="workloads",
-        requirement=(
-            "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it"
-        ),
-        inspect_command=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
-        evaluate=workloads.check_workload_comparison,
-    ),
-    DoctorCheck(
         name="node-test",
         requirement="enforce mode, recommended: preconditions.nodeTest is set, and its DaemonSet is current and passes",
         inspect_command="kubectl -n capi-rollout-node-test get pods -o wide",

@@ -44,6 +44,13 @@ class Unreadable(Exception):
         super().__init__(f"{path}: {reason}. Nothing was written. Fix it, then export again.")
 
 
+class NewerOverlay(Unreadable):
+    """A newer version of this program has exported the overlay. Nothing was written."""
+
+    def __init__(self, message: str) -> None:
+        Exception.__init__(self, f"{message}. Nothing was written.")
+
+
 class Unwritable(Exception):
     """`export` could not write a file. Files earlier in the same export have already been written."""
 

@@ -33,6 +33,7 @@ from workflows.exporter.disk import (
     plan_updates,
     read_exported_patches,
     read_verbatim,
+    refuse_newer_overlay,
     require_generated_bundle,
     write_changes,
 )
@@ -48,7 +49,6 @@ from workflows.exporter.hand_written import (
     read_kustomizations,
     required_edits,
     with_backstop_listed,
-    with_earlier_default_image,
 )
 from workflows.exporter.hook_notes import collect_hook_warnings
 from workflows.exporter.overlay import (
@@ -137,14 +137,13 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         choices = ", ".join(exported_pool_names(site))
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {choices}")
 
+    refuse_newer_overlay(root)
     patch_report = check_patches(site, partial(read_exported_patches, root), only)
     if site.bundle:
         require_generated_bundle(root)
 
     user_kustomizations = read_kustomizations(site, root)
-    # This must come before `with_earlier_default_image`, whose change to the site would look like a program's change.
     is_from_program = is_changed_by_program(site)
-    site = with_earlier_default_image(site, user_kustomizations)
     text_by_path = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 
     changes = plan_updates(root, text_by_path)

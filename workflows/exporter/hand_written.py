@@ -35,7 +35,7 @@ from workflows.exporter.overlay import (
 from workflows.manifests import kustomize
 from workflows.manifests.metadata import Manifest
 from workflows.site import RESERVED_OVERLAYS, Site
-from workflows.site.sections.installation import LEGACY_DEFAULT_IMAGE, PLACEHOLDER_IMAGE
+from workflows.site.sections.installation import PLACEHOLDER_IMAGE
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
@@ -174,22 +174,6 @@ def _find_moved_objects(namespace: str, folder: PurePosixPath, texts: dict[PureP
             else:
                 other_objects.append(name)
     return (*permits, *other_objects)
-
-
-def with_earlier_default_image(site: Site, user_kustomizations: Kustomizations) -> Site:
-    """Return the site with `LEGACY_DEFAULT_IMAGE` as its image, if a user's kustomization still refers to that name.
-
-    Such a kustomization replaces the default image with the user's own. Under the new default name, its `images:` entry
-    would no longer match, and the steps would get a placeholder.
-    """
-    uses_legacy_name = any(
-        kustomize.find_image_entries(content, LEGACY_DEFAULT_IMAGE) for _, content in user_kustomizations.values()
-    )
-    is_name_configured = "name" in site.image.model_fields_set
-    if is_name_configured or not uses_legacy_name:
-        return site
-    image = site.image.model_copy(update={"name": LEGACY_DEFAULT_IMAGE})
-    return site.model_copy(update={"image": image})
 
 
 def image_pin_changes(

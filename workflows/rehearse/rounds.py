@@ -199,8 +199,8 @@ class SimulatedRounds(ABC):
         step_name = inputs.get("stage", template)
         node = self._add_node(parent, step_name, kind="Pod", template=template, step_index=step_index)
         run_identity = self.parameters.model_dump(include=_RUN_IDENTITY_FIELDS)
-        # A chained pod waits until hooks are due or the next round begins, and outputs which it is.
-        parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
+        # The pod waits until hooks are due or the next round begins, and outputs which it is.
+        parameters = RoundParameters.model_validate({**run_identity, **inputs})
 
         yield self.latency / 2  # half of Argo's overhead comes before the pod, and half after it
         began = self.cluster.engine.elapsed_seconds

@@ -271,7 +271,7 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    "release", sorted(Path(__file__).parents[2].glob("compat/releases/*.json")), ids=lambda each: each.stem
+    "release", sorted(Path(__file__).parents[2].glob("compat/configs/*.json")), ids=lambda each: each.stem
 )
 def test_config_files_of_the_recorded_releases_are_not_refused(
     release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
@@ -282,8 +282,8 @@ def test_config_files_of_the_recorded_releases_are_not_refused(
     monkeypatch.setattr(images, "find_image_problem", air_gapped)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, tool("talosctl"))
     recorded = json.loads(release.read_text())
-    for name in recorded.keys() & {"rollout.yaml", "enforced.yaml"}:
-        folder = written(tmp_path / name, {"rollout.yaml": recorded[name]})
+    for name in recorded.keys() & {"example", "enforced"}:
+        folder = written(tmp_path / name, {"rollout.yaml": recorded[name]["config"]})
         export(folder / "rollout.yaml", folder)
         assert [each for each in report(folder).findings if each.rule in IDS and each.severity == "error"] == []
         assert held_in_a_run(folder, Path(tool("talosctl"))) == []

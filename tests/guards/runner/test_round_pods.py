@@ -91,8 +91,8 @@ def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_tho
     untouched = numbered(2, Stage.PREPARE, abandoned_reason="w-3 goes first")
     earlier = NotFound("lease"), Unreachable("down"), lease(numbered(9), run="other"), lease(numbered(1))
     assert Pod(*earlier, lease(numbered(1), untouched, new)).outputs == {
-        "machine": "w-3", "number": "3", "pool": "workers/w", "stages": "soak check", "round": "id 3",
-        "before-machine": "e30=",
+        "machine": "w-3", "number": "3", "pool": "workers/w", "stages": "soak check",
+        "round": "3;w-3;workers/w;soak check;;e30=", "before-machine": "e30=",
     }  # fmt: skip
 
 
@@ -101,7 +101,7 @@ def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_tho
 def test_pod_waiting_for_the_next_machine_replacement_exits_when_the_supervising_step_ends(step, code, announced):
     pod = Pod(lease(ended=announced), step=step)
     assert pod.result.exit == code
-    assert pod.outputs == {}
+    assert pod.outputs == {"round": "none"}
     assert pod.seconds == 0
 
 
@@ -136,7 +136,7 @@ def test_round_ends_soon_after_an_attempt_that_argo_will_not_retry(code):
 
 @pytest.mark.parametrize(("phase", "code"), [("Failed", "255"), ("Failed", "0"), ("Failed", ""), ("Error", "1")])
 def test_round_wakes_argo_and_waits_for_the_retry_of_a_lost_pod(phase, code):
-    pod = BesideALostPod(phase, code, *[lease(numbered(2))] * 40, lease(numbered(2, Stage.DONE)))
+    pod = BesideALostPod(phase, code, *[lease(numbered(2))] * 40, lease(numbered(2, Stage.DONE), numbered(3)))
     assert pod.result.exit is Exit.DONE
     assert pod.seconds > MAX_LEASE_SILENCE.seconds
     assert pod.task_results == {"pod": {"progress": "1/1"}}
@@ -144,7 +144,7 @@ def test_round_wakes_argo_and_waits_for_the_retry_of_a_lost_pod(phase, code):
 
 def test_no_before_hook_starts_after_the_supervising_step_has_died():
     announced = lease(numbered(2, Stage.PREPARE, hook_calls={BEFORE: "e30="}))
-    assert Pod(announced, step="Failed", chained=True).outputs == {"round": "none"}
+    assert Pod(announced, step="Failed").outputs == {"round": "none"}
 
 
 def test_argo_ui_shows_a_machine_even_if_the_supervising_step_ended_just_after_adding_it_to_the_lease():
@@ -171,25 +171,25 @@ def test_argo_step_that_displays_a_replacement_fails_with_a_reason_if_the_replac
 
 def test_next_pod_passes_on_a_round_as_one_parameter():
     new = numbered(2, Stage.PREPARE, optional_stages=(Stage.SOAK, Stage.CHECK), hook_calls={BEFORE: "e30="})
-    assert Pod(lease(new), chained=True).outputs["round"] == "2;w-2;workers/w;soak check;;e30="
+    assert Pod(lease(new)).outputs["round"] == "2;w-2;workers/w;soak check;;e30="
 
 
 @pytest.mark.parametrize("stage", [Stage.REPLACE, Stage.AVAILABLE])
 def test_last_pod_of_a_round_waits_through_its_other_stages_and_passes_on_the_following_round(stage):
     waiting = [lease(numbered(2, each)) for each in (Stage.AVAILABLE, Stage.SOAK, Stage.CHECK, Stage.DONE)]
-    pod = Pod(*waiting, lease(numbered(2, Stage.DONE), numbered(3)), stage=stage, chained=True)
+    pod = Pod(*waiting, lease(numbered(2, Stage.DONE), numbered(3)), stage=stage)
     assert (pod.result.exit, pod.outputs) == (Exit.DONE, {"round": "3;w-3;workers/w;;;"})
 
 
 def test_only_the_first_pod_of_a_round_ends_for_the_after_machine_hooks():
     leases = lease(numbered(2, Stage.FINISH, hook_calls={AFTER: "e30="})), lease(numbered(2, Stage.DONE), numbered(3))
-    assert Pod(*leases, stage=Stage.REPLACE, chained=True).outputs == {"after-machine": "e30="}
-    assert list(Pod(*leases, stage=Stage.AVAILABLE, chained=True).outputs) == ["round"]
+    assert Pod(*leases, stage=Stage.REPLACE).outputs == {"after-machine": "e30="}
+    assert list(Pod(*leases, stage=Stage.AVAILABLE).outputs) == ["round"]
 
 
 @pytest.mark.parametrize("step", ["Succeeded", "Failed"])
 def test_complete_round_succeeds_and_ends_the_loop_however_the_supervising_step_ends(step):
-    pod = Pod(lease(numbered(2, Stage.DONE), ended=True), step=step, stage=Stage.REPLACE, chained=True)
+    pod = Pod(lease(numbered(2, Stage.DONE), ended=True), step=step, stage=Stage.REPLACE)
     assert (pod.result.exit, pod.outputs) == (Exit.DONE, {"round": "none"})
 
 

@@ -12,8 +12,7 @@ from workflows.cli import app
 
 ROOT = Path(__file__).parents[3]
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/*.md")), *sorted(ROOT.glob("ci/**/*.md"))]
-STUBS = [page for page in sorted(ROOT.glob("docs/*.md")) if page.read_text(encoding="utf-8").startswith("Moved to ")]
-MANUAL = [page for page in sorted(ROOT.glob("docs/*.md")) if page not in STUBS and page.name != "README.md"]
+MANUAL = [page for page in sorted(ROOT.glob("docs/*.md")) if page.name != "README.md"]
 COMMAND = re.compile(
     r"(?:python (?:-P )?-m workflows|(?:^ *|`|&& |run: )capi-rollout) ([a-z](?:\"[^\"\n]*\"|[^`#|&>\"\n])*)",
     re.MULTILINE,

@@ -14,7 +14,8 @@ import workflows
 from guards.checks.expression import find_compile_error
 from workflows.cli import app
 from workflows.site import load
-from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.site.migrations import EARLIER_HEADER
+from workflows.yamls.header import GENERATED_HEADER
 
 SITE = Path("rollout.yaml")
 INIT = "init --cluster lab --machines v1alpha3/MetalMachine --image registry.test/guards:1"
@@ -180,7 +181,7 @@ def test_export_treats_file_with_an_earlier_releases_header_as_generated_and_upd
     cli("export")
     (file,) = Path("overlay").rglob("rbac.yaml")
     current = file.read_text(encoding="utf-8")
-    file.write_text(current.replace(GENERATED_HEADER, LEGACY_GENERATED_HEADER), encoding="utf-8")
+    file.write_text(current.replace(GENERATED_HEADER, EARLIER_HEADER), encoding="utf-8")
     assert cli("export --check").exit_code == 0
-    file.write_text(LEGACY_GENERATED_HEADER + "stale: true\n", encoding="utf-8")
+    file.write_text(EARLIER_HEADER + "stale: true\n", encoding="utf-8")
     assert (cli("export").exit_code, file.read_text(encoding="utf-8")) == (0, current)

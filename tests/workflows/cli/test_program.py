@@ -67,7 +67,7 @@ def test_source_and_exported_files_never_suggest_running_python_m_workflows() ->
     files = (*root.glob("guards/**/*.py"), *root.glob("workflows/**/*.py"), *root.glob("overlay/**/*.yaml"))
     lines = (line for file in files for line in file.read_text(encoding="utf-8").splitlines())
     found = [line for line in lines if re.search(r"python -m workflows [a-z]", line)]
-    assert [line.partition(" ")[0] for line in found] == ["LEGACY_GENERATED_HEADER"]
+    assert [line.partition(" ")[0] for line in found] == ["EARLIER_HEADER"]
 
 
 def test_shell_completion_is_registered_for_capi_rollout_not_python(

@@ -359,7 +359,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
-    elsewhere |= {"pod-security", "backstop", "expiry", "undrained", "workloads", "node-test"}
+    elsewhere |= {"pod-security", "backstop", "expiry", "undrained", "node-test"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

@@ -16,7 +16,8 @@ from workflows.cli import app
 from workflows.exporter.checksums import without_checksums
 from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.exporter.patch_checks import BadPatches
-from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.site.migrations import EARLIER_HEADER
+from workflows.yamls.header import GENERATED_HEADER
 
 EARLIER = json.loads((Path(__file__).parent / "recorded/earlier-exports.json").read_text())
 LAB = "overlay/management/lab"
@@ -39,7 +40,7 @@ def content(path: Path) -> bytes:
 
 
 def with_current_header(data: bytes) -> bytes:
-    return data.replace(LEGACY_GENERATED_HEADER.strip().encode(), GENERATED_HEADER.strip().encode())
+    return data.replace(EARLIER_HEADER.strip().encode(), GENERATED_HEADER.strip().encode())
 
 
 def everything(folder: Path) -> dict[Path, bytes]:

@@ -59,15 +59,13 @@ def test_the_earlier_default_is_a_placeholder_unless_it_has_a_digest() -> None:
 
 
 @pytest.mark.thorough
-def test_a_kustomization_that_renames_the_earlier_default_keeps_working(tmp_path: Path) -> None:
+def test_a_kustomization_that_renames_another_image_than_that_of_the_steps_leaves_a_placeholder(tmp_path: Path) -> None:
     export(written(tmp_path, image={"name": EARLIER, "tag": "1"}), tmp_path)
     path = tmp_path / TEMPLATES / "kustomization.yaml"
     path.write_text(f"{path.read_text()}  newName: registry.test/mine\n")
     found = export(written(tmp_path), tmp_path)
-    assert found.has_image
-    assert found.changes == ()
-    assert found.todos == ()
-    assert exported_images(tmp_path) == {f"{EARLIER}:1"}
+    assert not found.has_image
+    assert "image.name" in found.placeholder
 
 
 @pytest.mark.usefixtures("release")

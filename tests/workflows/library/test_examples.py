@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 import workflows
-from tests.compat.programs import own_steps as earlier
+from tests.support.export import own_steps as inserting
 from workflows import Site
 
 GOLDEN = Path(__file__).with_name("examples")
@@ -30,10 +30,8 @@ def own_steps(repository: Path) -> str:
 
 @pytest.fixture(scope="module")
 def inserted_steps(site: Site) -> str:
-    """Return the WorkflowTemplate YAML built by an earlier release's example, which inserts user steps into the
-    entrypoint.
-    """
-    return yaml.safe_dump(earlier.build(site))
+    """Return the WorkflowTemplate YAML of a program that inserts steps into the entrypoint."""
+    return yaml.safe_dump(inserting.build(site))
 
 
 @pytest.mark.thorough
@@ -47,7 +45,7 @@ def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_work
 
 
 @pytest.mark.thorough
-def test_example_from_an_earlier_release_adds_its_own_steps_and_changes_nothing_else_in_the_template(
+def test_program_adds_its_own_steps_and_changes_nothing_else_in_the_template(
     inserted_steps: str, template: dict[str, Any]
 ) -> None:
     built, added = yaml.safe_load(inserted_steps), yaml.safe_load((GOLDEN / "own_steps.yaml").read_text())
@@ -75,13 +73,6 @@ def test_argo_lint_accepts_example_output(
     done = subprocess.run(lint, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "no linting errors found" in done.stdout, done.stdout + done.stderr
-
-
-@pytest.mark.thorough
-def test_example_from_an_earlier_release_still_runs_preflight_through_the_ports(repository: Path) -> None:
-    command = [sys.executable, "-m", "tests.compat.programs.recorded"]
-    done = subprocess.run(command, cwd=repository, capture_output=True, text=True, check=True)
-    assert done.stdout == (GOLDEN / "recorded.txt").read_text()
 
 
 @pytest.mark.thorough

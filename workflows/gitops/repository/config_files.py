@@ -15,8 +15,9 @@ from pathlib import PurePath
 from guards.shared.located import YamlNode
 from workflows.gitops.findings import VerifyFinding, edit_command
 from workflows.gitops.repository.documents import DocumentCache
+from workflows.site.migrations import migrate_header
 from workflows.terminal import shell
-from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.yamls.header import GENERATED_HEADER
 
 CONFIG_FILE = "rollout.yaml"
 GATE_FOLDER = "overlay/management/capi-rollout"  # relative to the config file
@@ -83,7 +84,7 @@ def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: D
 
 def is_generated(document_cache: DocumentCache, path: str) -> bool:
     text = document_cache.read_text(path) or ""
-    return text.startswith((GENERATED_HEADER.rstrip(), LEGACY_GENERATED_HEADER.rstrip()))
+    return migrate_header(text).startswith(GENERATED_HEADER.rstrip())
 
 
 def _edit_and_export(generated_path: str) -> str:

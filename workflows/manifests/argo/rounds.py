@@ -224,7 +224,6 @@ def _hooks_are_due(call: str) -> str:
 def _build_polling_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
     fixed_values = CLUSTER_INPUTS | FIXED_STEP_INPUTS
-    fixed_values["chained"] = "true"  # the pod waits until hooks are due or the following round begins
 
     caller_inputs = required_inputs("round", "sequence", "scope")
     if name == STAGE_TEMPLATE:

@@ -23,7 +23,7 @@ from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.parameters import CONTRACT, ENFORCING_CONTRACT, KNOBS, USER_PARAMETER_SPECS
+from guards.parameters import CONTRACT, KNOBS, USER_PARAMETER_SPECS
 from guards.shared.argo.stages import MACHINE_WEIGHT
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_configmap_name
@@ -212,8 +212,6 @@ def _build_inputs(site: Site) -> list[Parameter]:
     """
     run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in USER_PARAMETER_SPECS}
     values = run_parameters | FIXED_STEP_INPUTS
-    if site.enforced:
-        values["contract"] = ENFORCING_CONTRACT
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
 
     if settings.needs_config_maps(site):

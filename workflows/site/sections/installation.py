@@ -23,11 +23,8 @@ from workflows.site.sections.forms import (
 
 PLACEHOLDER_IMAGE = "registry.example.org/capi-rollout/guards"
 """The default name of the step image. Its domain is reserved (RFC 2606), so nobody can publish an image under it."""
-LEGACY_DEFAULT_IMAGE = "ghcr.io/capi-rollout/guards"
-"""The default name of earlier releases, which anybody could register.
-
-Users' existing kustomizations match on this name to substitute their own image.
-"""
+_UNOWNED_IMAGE = "ghcr.io/capi-rollout/guards"
+"""A name that existing config files and kustomizations can have, and that anybody could register."""
 
 
 def _validate_sync_period(text: str) -> str:
@@ -102,19 +99,19 @@ class Image(ConfigSection):
         """A warning if the image name is a placeholder; otherwise empty."""
         if not is_placeholder_image(self.reference):
             return ""
-        risk = "anybody could publish an image under it" if self.name == LEGACY_DEFAULT_IMAGE else "it cannot be pulled"
+        risk = "anybody could publish an image under it" if self.name == _UNOWNED_IMAGE else "it cannot be pulled"
         return f"image.name {self.name} is a placeholder: {risk}. Set your own (docs/install.md)."
 
 
 def is_placeholder_image(image: str) -> bool:
-    """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
+    """Return whether an image is a placeholder: at registry.example.org, or an unowned name without a digest."""
     if image.startswith("registry.example.org/"):
         return True
 
     # With a digest, a stranger cannot substitute the image, and a real release may be published under that name.
     is_pinned = "@" in image
-    has_legacy_name = image.partition(":")[0] == LEGACY_DEFAULT_IMAGE
-    return has_legacy_name and not is_pinned
+    is_unowned = image.partition(":")[0] == _UNOWNED_IMAGE
+    return is_unowned and not is_pinned
 
 
 class Remediation(ConfigSection):

@@ -105,8 +105,8 @@ class LongRun:
 
     def _stage(self, machine: dict, place: int, name: str, outputs: dict) -> None:
         inputs = {"round": str(self._done), "sequence": "workers", "scope": "workers", "stage": name}
-        inputs |= {"clusterName": self.cluster, "clusterNamespace": "default", "contract": "1"}
-        inputs |= {"workflowName": self.name, "workflowNamespace": "argo", "workflowUid": self.uid, "chained": "true"}
+        inputs |= {"clusterName": self.cluster, "clusterNamespace": "default", "contract": "3"}
+        inputs |= {"workflowName": self.name, "workflowNamespace": "argo", "workflowUid": self.uid}
         self._pod(self._step(machine, place, name, "Retry", "stage", inputs), outputs)
 
     def _pod(self, retry: dict, outputs: dict) -> None:

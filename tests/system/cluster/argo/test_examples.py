@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.compat.programs import own_steps
+from tests.support.export import own_steps
 from tests.system.cluster.support.labs import newer, roll
 from tests.system.cluster.support.management import SITE, Management, Run
 from workflows import Site

@@ -6,7 +6,8 @@ import pytest
 
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, report, written
 from workflows.gitops.range_analysis import analyze_git_range
-from workflows.yamls.header import GENERATED_HEADER, LEGACY_GENERATED_HEADER
+from workflows.site.migrations import EARLIER_HEADER
+from workflows.yamls.header import GENERATED_HEADER
 
 SURGING = CLUSTER.replace("maxSurge: 0", "maxSurge: 1")
 HERE = "${EDITOR:-vi} rollout.yaml && capi-rollout export"
@@ -23,7 +24,7 @@ def commands(files: dict[str, str]) -> set[str]:
     }
 
 
-@pytest.mark.parametrize("header", [GENERATED_HEADER, LEGACY_GENERATED_HEADER])
+@pytest.mark.parametrize("header", [GENERATED_HEADER, EARLIER_HEADER])
 def test_verify_suggests_editing_the_config_file_instead_of_a_generated_one(header: str) -> None:
     assert commands({"lab/all.yaml": header + SURGING}) == {HERE}
 

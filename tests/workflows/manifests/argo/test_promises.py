@@ -95,7 +95,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     own = {
         "siteValues": 'defaults:\n  deadline: "48h"\n'
         'default/homelab:\n  automaticRuns: trigger\n  enforce: "true"\n  workerOrder: homelab-workers\n',
-        "contract": "2",  # an image of contract 1 would roll without the rounds, and so without hooks
+        "contract": "3",  # an image of contract 2 would let a commit end a stop
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",
         "workflowUid": "{{workflow.uid}}",

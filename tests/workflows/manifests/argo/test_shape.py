@@ -11,7 +11,7 @@ import yaml
 
 from guards.shared.argo.hooks import Phase
 from guards.shared.argo.step_names import QUEUE_TEMPLATES
-from tests.compat.programs import own_steps
+from tests.support.export import own_steps
 from tests.support.export.hooked import EXAMPLE, NOTIFY
 from tests.workflows.manifests.reading import STEPS, Template, names, part, steps
 from workflows.site import Site

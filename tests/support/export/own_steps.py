@@ -1,15 +1,4 @@
-"""Add your own steps to a run: an etcd snapshot first, a storage check between the pools, a smoke test last.
-
-    python -m examples.own_steps | kubectl apply -f -
-    argo submit -n argo --from workflowtemplate/rollout-with-own-steps -p clusterName=homelab
-
-The result is the orchestrator's WorkflowTemplate under another name, so it keeps the cluster's mutex, the
-ServiceAccounts, the parameters and the exit code. A Workflow that only calls the steps with `templateRef` loses these.
-
-In enforce mode, machines are held until a step permits their removal, so the snapshot comes first, and a failed step of
-yours stops the rollout. In watch mode, Cluster API starts at the commit, and a failed step only ends the monitoring.
-The Sensor and the backstop start the original template, without your steps: disable them if the steps are mandatory.
-"""
+"""A program that inserts its own steps into the entrypoint of the template, by the documented Python API."""
 
 from typing import Any
 
