@@ -29,6 +29,7 @@ nav:
       - Migrating: docs/migrating.md
       - docs/limits.md
   - Set up:
+      - docs/safeguards.md
       - docs/storage.md
       - docs/checks.md
       - docs/workloads.md
@@ -38,6 +39,7 @@ nav:
       - docs/pull-requests.md
       - docs/providers.md
       - docs/hosts.md
+      - docs/watch-mode.md
   - Extend:
       - docs/hooks.md
       - docs/python.md
@@ -49,7 +51,6 @@ nav:
       - docs/repair.md
       - docs/stop-and-override.md
       - docs/upgrade-and-uninstall.md
-      - docs/earlier-checkouts.md
   - Reference:
       - docs/cli.md
       - docs/configuration.md

@@ -19,9 +19,10 @@ def commands(heading: str) -> list[str]:
     return [line.partition("  #")[0].strip() for line in lines]
 
 
-(_ARGO_CD_SCRIPT,) = blocks("install.md", "With Argo CD", "sh")
-PUSH, PATCH_HEALTH_CHECKS, CREATE_APPLICATIONS = _ARGO_CD_SCRIPT.split("\n", 2)
-_APPLICATIONS = CREATE_APPLICATIONS.partition("<<EOF\n")[2].removesuffix("EOF\n")
+_WRITE_APPLICATIONS, _ARGO_CD_SCRIPT = blocks("install.md", "With Argo CD", "sh")
+_PUSH, PATCH_HEALTH_CHECKS, _APPLY_APPLICATIONS = _ARGO_CD_SCRIPT.splitlines()
+CREATE_APPLICATIONS = _WRITE_APPLICATIONS + _APPLY_APPLICATIONS
+_APPLICATIONS = _WRITE_APPLICATIONS.partition("<<EOF\n")[2].removesuffix("EOF\n")
 EXAMPLES: dict[str, str] = {
     "Argo CD": "---\n".join(
         [_APPLICATIONS.replace("$REPO", "https://git.example.org/home.git"), *blocks("gitops.md", "Argo CD", "yaml")]
