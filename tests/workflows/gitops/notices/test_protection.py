@@ -4,8 +4,10 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
 from guards.core.permits import Gate, Override
+from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from tests.support.plan.protected import ONE_LESS, TWO_LESS, gate, permit
 from tests.support.plan.removals import commit, control_plane, without
 from tests.support.status.world import Person, parameters, reader
@@ -21,7 +23,7 @@ from workflows.site.sections.clusters import Exempt
 
 
 def rejected(found: Plan | Commits) -> list[str]:
-    """Return the pools whose removal or scale-down `plan` reports as rejected by `protect: true`."""
+    """Return the pools whose removal or scale-down `plan` reports as rejected by `protect`."""
     return [each.commands[0].split()[4] for each in found.insights if each.rule == "protect"]
 
 
@@ -36,13 +38,12 @@ assert CLUSTER.count("replicas: 4") == 1
         (RENAMED, {}, ["homelab-workers"]),
         (RENAMED, {"protect": False}, []),
         (RENAMED, {"exempt": Exempt.model_validate({"machineDeployments": ["homelab-workers"]})}, []),
-        (without("Cluster"), {}, []),
         (ONE_LESS, {}, []),
         (TWO_LESS, {}, ["homelab-workers"]),
         (TWO_LESS, {"parameters": {"maxConcurrentUnavailable": "2"}}, []),
         (control_plane(1), {}, ["homelab-cp"]),
     ],
-    ids=["rename", "off", "exempt", "with-cluster", "one", "two", "budget", "control-plane"],
+    ids=["rename", "off", "exempt", "one", "two", "budget", "control-plane"],
 )
 def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale_down(
     tmp_path: Path, after: str, keys: dict[str, object], pools: list[str]
@@ -50,6 +51,14 @@ def test_plan_reports_that_protect_would_reject_a_pool_deletion_or_a_large_scale
     found = of_files(commit(tmp_path, after + gate(**keys), CLUSTER + gate(**keys)))
     assert rejected(found) == pools
     assert not pools or found.exit == 3
+
+
+@pytest.mark.thorough
+def test_permit_of_a_commit_without_the_strict_level_does_not_protect_the_cluster(tmp_path: Path) -> None:
+    earlier = permit()
+    del earlier["metadata"]["labels"][SCALE_DOWN_STEP_LABEL]
+    text = f"---\n{yaml.safe_dump(earlier)}"
+    assert rejected(of_files(commit(tmp_path, without("Cluster") + text, CLUSTER + text))) == []
 
 
 @pytest.mark.thorough

@@ -10,6 +10,8 @@ from tests.support.checks.config import METAL
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, newer, report, written
 from workflows import export
 from workflows.cli import app
+from workflows.gitops.range_analysis import analyze_git_range
+from workflows.live.insight import Level
 
 pytestmark = pytest.mark.thorough
 
@@ -104,3 +106,15 @@ def test_plan_fails_for_a_rollout_without_the_gate_and_for_its_removal(before: s
     result = CliRunner().invoke(app, ["plan", "--git", "HEAD~1.."])
     assert result.exit_code == 3
     assert "nothing in git syncs its gate" in " ".join(result.output.split())
+
+
+def test_commit_whose_config_has_no_enforce_and_whose_overlay_has_no_gate_is_not_counted_as_gated() -> None:
+    """Such a commit was exported when watch mode was the default."""
+    repository({"by.yaml": POOLS_APP + GATE_APP}, enforce=False)
+    committed(written(Path(), {"rollout.yaml": yaml.safe_dump(CONFIG)}))
+    repository(newer("cp"))
+    committed(Path())
+    analysis = analyze_git_range(".", "HEAD~1..")
+    assert analysis.rollouts_by_cluster
+    assert not analysis.worker_order_by_gated_cluster
+    assert [notice.level for notice in analysis.notices if notice.rule == "gate"] == [Level.INFO]
