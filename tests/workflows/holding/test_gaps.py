@@ -205,11 +205,12 @@ def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, insta
     assert document(run, "status", "--cluster", "homelab")["gate"]["state"] == "live"
 
 
-def test_config_without_enforce_is_reported(run, installed, folder):
+def test_watch_mode_is_reported_and_fails_verify_unless_the_config_chooses_it(run, installed, folder):
     installed("talos", enforce=False)
     assert "safeguards that are off: enforce" in run("status").stdout
-    written(folder, {"rollout.yaml": "clusters: [{name: homelab}]", "all.yaml": CLUSTER})
-    assert "off for default/homelab: enforce" in run("verify", ".").stderr
+    config = "image: {name: registry.test/guards, tag: v1}\nclusters: [{name: homelab}]"
+    written(folder, {"rollout.yaml": config, "all.yaml": CLUSTER})
+    assert "nothing applies RolloutPermit" in run("verify", ".").stdout
 
 
 @pytest.mark.parametrize(("flags", "warns"), [((), True), (("--provider", "talos"), False)])
