@@ -39,9 +39,9 @@ from tests.system.cluster.support.interrupted import (
     submit_and_cut_power,
     triggered_run,
 )
+from tests.system.cluster.support.lacks import OPT_OUTS, provide_talosctl
 from tests.system.cluster.support.management import Management, Run, played_well, wait_for
 from tests.system.cluster.support.stand_in import stand_in
-from tests.system.cluster.support.talosctl import provide_talosctl
 from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
 from workflows.site import load
@@ -65,8 +65,8 @@ clusters:
   - {{name: {cluster}, namespace: {namespace}}}
 
 argo: {{namespace: {namespace}}}  # other tests use the namespace argo
-preconditions: {{images: false}}  # the lab reaches no registry
-hosts: {{rebootFreed: true}}  # and its hosts have no BMC
+preconditions: {{images: false, nodeTest: false}}  # the lab reaches no registry, and its Nodes run no pods
+hosts: {{rebootFreed: true}}  # its hosts have no BMC
 """
 
 
@@ -220,6 +220,8 @@ def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_
         route = f"--workload-kubeconfig {workload} --yes"
         wait_until_at_rest(user, lab)
         install(user, lab, f"--server {server} {route}")
+        lab.site.write_text(lab.site.read_text() + yaml.safe_dump({"preconditions": OPT_OUTS}))
+        user.shell(f"{INSTALL_AGAIN} --server {server} {route}", gitops)
         user.shell(DRILL, gitops)
 
         lab.commit(1, CP, WEB)
@@ -319,9 +321,9 @@ def store_talos_credential(user: User, lab: Lab) -> None:
 
 
 def go_unattended(user: User, lab: Lab, bus_namespace: str = "") -> None:
-    """Add the two settings that `install` leaves to the user, repeat it, and commit."""
+    """Add the settings that `install` leaves to the user, repeat it, and commit."""
     config = yaml.safe_load(lab.site.read_text())
-    config["preconditions"] = {"images": False}  # it would ask public registries, to which the cluster has no route
+    config["preconditions"] = OPT_OUTS
     config |= yaml.safe_load(REBOOT_FREED)
     if bus_namespace:
         config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}

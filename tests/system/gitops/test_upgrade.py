@@ -17,9 +17,9 @@ from tests.system.cluster.gate.support.judge import judging
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.support.earlier_release import WITHOUT_SAFE_DEFAULTS, extracted
 from tests.system.cluster.support.interrupted import run_names, triggered_run
+from tests.system.cluster.support.lacks import OPT_OUTS, provide_talosctl
 from tests.system.cluster.support.management import Management, Object, wait_for
 from tests.system.cluster.support.stand_in import stand_in
-from tests.system.cluster.support.talosctl import provide_talosctl
 from tests.system.cluster.support.trigger import pass_of_the_backstop
 from tests.system.gitops import provision
 from tests.system.gitops.argocd import ArgoCd, application
@@ -69,7 +69,7 @@ def test_upgrade_replaces_nothing_and_a_combined_commit_then_finishes(
     repository, argocd = replace(earlier, programs=programs), ArgoCd(management)
     namespace, site = repository.config["argo"]["namespace"], repository.path / "rollout.yaml"
     repository.config["image"]["tag"] = management.image.rpartition(":")[2]
-    repository.config["preconditions"] = {"images": False}  # the cluster reaches no registry
+    repository.config["preconditions"] = OPT_OUTS
     site.write_text(json.dumps(repository.config, indent=2))
 
     notes = repository.shell("capi-rollout export --image 2>&1")

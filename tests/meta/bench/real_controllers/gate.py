@@ -1,7 +1,7 @@
 """`scripts/bench --cluster`: measure the cost of enforce mode on the real controllers. It only prints figures.
 
 The controllers run as the installation guide leaves them: Argo with its default requeue time, and Cluster API with a
-sync period of one minute. The gated clusters have the safeguards that `install` writes, except for `images`.
+sync period of one minute. The gated clusters have the default safeguards, except for `images` and `nodeTest`.
 """
 
 import os
@@ -11,17 +11,17 @@ from contextlib import ExitStack
 from itertools import pairwise
 from statistics import median
 
-import yaml
-
 from ci.cluster import images, pods
 from ci.cluster.settings import pins
 from tests.meta.bench.real_controllers.gate_load import admission, requests_per_minute
 from tests.meta.bench.real_controllers.labs import INSTANCE, connected, default_requeue_time, delays, labs, sync_period
 from tests.meta.bench.table import Row, seconds
+from tests.support.site import PRECONDITIONS_OFF
 from tests.system.cluster.gate.support.hooked import hooks
 from tests.system.cluster.gate.support.lab import CP, WEB, Lab
 from tests.system.cluster.gate.support.verdict import Verdict
-from tests.system.cluster.support.management import ROOT, Object, wait_for
+from tests.system.cluster.support.lacks import OPT_OUTS
+from tests.system.cluster.support.management import Object, wait_for
 from tests.system.cluster.support.stand_in import stand_in
 
 POOLS = {CP: 3, WEB: 3}
@@ -68,12 +68,11 @@ def rollouts(gated: dict[str, Lab], ungated: Lab) -> Iterator[Row]:
 
 
 def safeguards() -> Object:
-    """Return those of the example, which a test compares with a new installation's. No registry can be reached."""
-    example = yaml.safe_load((ROOT / "rollout.yaml").read_text())
+    """Return the default safeguards that a lab can have. Its config file turns off those that it is not given."""
     pods.import_images([images.talosctl_archive()])
     talosctl = {"name": images.TALOSCTL, "tag": pins()["TALOSCTL_VERSION"]}
-    preconditions = example["preconditions"] | {"images": False, "talosctl": talosctl}
-    return {"protect": example["protect"], "tryHooks": example["tryHooks"], "preconditions": preconditions}
+    preconditions = dict.fromkeys(PRECONDITIONS_OFF, True) | OPT_OUTS | {"talosctl": talosctl}
+    return {"protect": "strict", "tryHooks": True, "preconditions": preconditions}
 
 
 def bench() -> Iterator[Row]:

@@ -26,9 +26,9 @@ from tests.system.cluster.support.interrupted import (
     run_names,
     triggered_run,
 )
+from tests.system.cluster.support.lacks import OPT_OUTS, provide_talosctl
 from tests.system.cluster.support.management import SITE, Management, Run, wait_for
 from tests.system.cluster.support.stand_in import stand_in
-from tests.system.cluster.support.talosctl import provide_talosctl
 from tests.system.cluster.support.trigger import pass_of_the_backstop
 from workflows.manifests.admission import objects
 
@@ -50,9 +50,9 @@ class Earlier:
         self.lab.management.run(*self.release.python, "-m", "workflows", *arguments, "--site", str(self.lab.site))
 
     def upgrade(self) -> None:
-        """Upgrade as the changelog says. The only edit of the file is the opt-out for the lack of a registry."""
+        """Upgrade as the changelog says. The file only gains the opt-outs for what the lab lacks."""
         lab = self.lab
-        lab.site.write_text(lab.site.read_text() + "preconditions: {images: false}\n")
+        lab.site.write_text(lab.site.read_text() + yaml.safe_dump({"preconditions": OPT_OUTS}))
         shutil.rmtree(lab.site.parent / "overlay/management/pinned")
         exported = lab.management.workflows("export", "--site", str(lab.site))
         print(exported.stdout, exported.stderr)
