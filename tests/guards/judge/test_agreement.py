@@ -31,6 +31,7 @@ from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.guards.judge.commits import BEFORE, COMMITS, TESTED_ELSEWHERE, Commit, varied
 from tests.support.core.builders import old, parameters, pool, snapshot
 from tests.support.probes.images import environment
+from tests.support.probes.talos_config import script
 from tests.support.probes.workers import Stored, stored
 from tests.support.talos.samples import DISK
 from tests.support.verify.trees import committed, report, written
@@ -39,7 +40,8 @@ from workflows.exporter.patch_checks import check_patches
 from workflows.gitops.range_analysis import analyze_git_range
 from workflows.gitops.rules import successors as in_verify
 from workflows.manifests import cluster as manifests
-from workflows.site import Site, SiteError
+from workflows.manifests.talosctl_image import talosctl_image
+from workflows.site import Site, SiteError, load
 
 IDS = {name for each in rules.RULES for name in (each.precondition_id, each.verify_id)} - {""}
 FEEDERS = {"export": patch_checks, "verify": in_verify, "run": in_runs}
@@ -286,7 +288,16 @@ def test_config_files_of_the_recorded_releases_are_not_refused(
         folder = written(tmp_path / name, {"rollout.yaml": recorded[name]["config"]})
         export(folder / "rollout.yaml", folder)
         assert [each for each in report(folder).findings if each.rule in IDS and each.severity == "error"] == []
-        assert held_in_a_run(folder, Path(tool("talosctl"))) == []
+        assert held_in_a_run(folder, sidecar_of(folder, tool("talosctl"))) == []
+
+
+def sidecar_of(folder: Path, talosctl: str) -> Path:
+    """Return the one talosctl that the tests have, reporting the version of the image that the config selects."""
+    image = talosctl_image(load(folder / "rollout.yaml"))
+    if image is None:
+        return Path(talosctl)
+    version = f'{talosctl} "$@" | sed "s/v1[.][0-9.]*/{image.tag}/"'
+    return script(folder, f'if [ "$1" = version ]; then {version}; else exec {talosctl} "$@"; fi')
 
 
 def held_in_a_run(folder: Path, talosctl: Path) -> list[str]:

@@ -181,10 +181,10 @@ def test_missing_right_is_not_checked_and_holds_nothing(kind: str, word: str, tm
 
 @pytest.mark.parametrize("kind", ["MetalMachine", "DevMachine"])
 def test_talosctl_precondition_grants_no_right_to_the_servers_and_their_passwords(kind: str) -> None:
-    without = site(kind, hosts=False)
-    document = without.model_dump(by_alias=True, exclude_unset=True)
-    document["preconditions"]["talosctl"] = {"tag": "v1.12.6"}
-    enabled = Site.model_validate(document)
+    enabled = site(kind, hosts=False)
+    document = enabled.model_dump(by_alias=True, exclude_unset=True)
+    document["preconditions"]["talosctl"] = False
+    without = Site.model_validate(document)
     assert granted(enabled) - granted(without) == {("", "deployments", "get")}
     assert [
         each.resource_names for each in precondition_rules_by_namespace(enabled)[CLUSTER_WIDE] if each.group == "apps"

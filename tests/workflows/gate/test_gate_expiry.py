@@ -63,6 +63,7 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
     ],
 )
 def test_expiry_that_would_not_be_enforced_is_refused(lab: Enforced, policy: str, pool: str, why: str) -> None:
+    lab.person.upgrade_provider()  # to one that begins a removal with a DELETE
     setattr(lab.person.admission, policy, not getattr(lab.person.admission, policy))
     done = open_gate(lab, "--pool", pool, "--for", "1h", "--yes")
     assert done.exit_code == 3
@@ -99,3 +100,9 @@ def test_pool_stays_protected_under_an_override_that_expires(lab: Enforced) -> N
     assert done.exit_code == 0
     assert "stays protected" in done.output
     assert "can also be deleted" not in done.output
+
+
+def test_talos_control_plane_can_be_opened_for_a_time_under_a_policy_that_holds_every_provider(lab: Enforced) -> None:
+    lab.person.admission.gates_delete = True
+    done = open_gate(lab, "--pool", CP, "--for", "1h", "--yes")
+    assert done.exit_code == 0, done.output

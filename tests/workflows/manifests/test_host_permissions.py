@@ -21,7 +21,7 @@ from workflows.site import Image, Site
 @pytest.mark.parametrize(
     ("kind", "namespace", "resources"),
     [
-        ("MetalMachine", "", ["servers", "serverclasses", "serverbindings", "metalmachines", "endpointslices"]),
+        ("MetalMachine", "", ["servers", "serverbindings", "metalmachines", "endpointslices"]),  # `images` has the rest
         ("Metal3Machine", "default", ["baremetalhosts"]),
         ("DevMachine", "", []),
     ],
@@ -56,4 +56,5 @@ def test_kustomize_build_of_the_install_overlay_includes_the_cluster_role_for_th
 def test_init_enables_hosts_precondition_only_for_bare_metal_providers(kind: str, enabled: bool) -> None:
     cluster = Cluster("default", "homelab", (infrastructure_kind(kind, INFRA_GROUP, "v1"),))
     written = text.site(Runs("argo"), [cluster], Image(tag="test"), bundle=False)
-    assert Site.model_validate(yaml.safe_load(written)).preconditions.hosts is enabled
+    config = Site.model_validate(yaml.safe_load(written))
+    assert config.preconditions_of(config.clusters[0]).hosts is enabled

@@ -271,7 +271,6 @@ def test_config_errors_include_line_numbers(tmp_path: Path) -> None:
         "2: image.tga: unknown key, did you mean tag?",
         "4: clusters[0].name: seen 'Home', expected up to 63 lowercase letters, digits and hyphens",
         "9: clusters[0].infrastructure.kind: unknown key, expected one of group, version, machines, templates",
-        "10: clusters[1].infrastructure: missing",
         "12: clusters[1].workers[0].replicas: missing",
         "12: clusters[1].workers[0].version: missing",
         "12: clusters[1].workers[0].talosVersion: missing",
