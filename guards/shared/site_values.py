@@ -29,11 +29,9 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
     """Parse the `siteValues` parameter, which carries the run parameters from the config file. Raises ValueError.
 
     Return each cluster's values under the key NAMESPACE/NAME, and the defaults for all clusters under "". `text` is the
-    YAML that `export` writes. Earlier releases wrote JSON that already has this shape, which is accepted too.
+    YAML that `export` writes.
     """
-    if text.lstrip().startswith("{"):
-        return _SITE_VALUES.validate_json(text)
-    import yaml  # slow to import, and not needed for the JSON form
+    import yaml  # slow to import
 
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
     try:

@@ -85,7 +85,7 @@ def needs_config_maps(site: Site) -> bool:
     """Return whether the clusters' run parameters go into ConfigMaps instead of into the WorkflowTemplate."""
     if len(site.notify_secrets) > MAX_MOUNTED_SECRETS:
         return True
-    # Earlier releases measured only the JSON. It still counts, so that an upgrade does not remove a site's ConfigMaps.
+    # The size as JSON counts too, so that an existing site keeps its ConfigMaps.
     if len(json.dumps(values_by_cluster(site))) > _MAX_INLINE_BYTES:
         return True
     return json_size(format_site_values(site)) > _MAX_INLINE_BYTES

@@ -15,7 +15,6 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from guards.kube.argo.applied import read_installed_parameters
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode_checks
 from guards.shared.site_values import read_site_values
 from tests.support.export.fleets import fleet
@@ -136,20 +135,6 @@ def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_
     assert plain.load(text) == template.build(site)
     assert text.count("name: siteValues") == 1
     assert text.count(": *preflight-inputs\n") == len(inputs(plain.load(text))) - 1
-
-
-@pytest.mark.thorough
-def test_yaml_and_legacy_json_settings_config_maps_give_same_values() -> None:
-    site = Site.model_validate(fleet(40, spread=False) | {"soak": "10m"})
-    cluster, known = site.clusters[0], values_by_cluster(site)
-    new = settings.config_maps(site)[0]
-    old = {"data": {"siteValues": json.dumps({"": known[""] | known[f"{cluster.namespace}/{cluster.name}"]})}}
-    assert '  canary:\n    defaults:\n      soak: "10m"\n' in new["data"]["siteValues"]
-    first, second = (
-        {**read_installed_parameters(template.build(site), cluster.namespace, cluster.name, lambda _, each=each: each)}
-        for each in (new, old)
-    )
-    assert first | {"siteValues": ""} == second | {"siteValues": ""}
 
 
 @pytest.mark.thorough
