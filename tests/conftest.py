@@ -1,9 +1,11 @@
 """Settings and fixtures for all tests, and the check that no planted secret leaks."""
 
 import gc
+import ipaddress
 import os
 import re
 import shutil
+import socket
 import subprocess
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -43,6 +45,23 @@ gc.set_threshold(50_000)
 
 # CliRunner would build the whole command tree for each invocation.
 typer.testing._get_command = cache(typer.testing._get_command)
+
+
+def _resolve_only_loopback(host: Any, *arguments: Any, resolve: Any = socket.getaddrinfo, **options: Any) -> Any:
+    """Keep a test away from real hosts, such as the registries that the precondition `images` asks by default.
+
+    The system tests have a network namespace of their own, and download the packages of the step image.
+    """
+    try:
+        is_local = ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        is_local = host in (None, "", "localhost")
+    if not is_local and not os.environ.get("PYTEST_CURRENT_TEST", "").startswith("tests/system/"):
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+    return resolve(host, *arguments, **options)
+
+
+socket.getaddrinfo = _resolve_only_loopback
 
 
 def pytest_collection_finish() -> None:
