@@ -92,6 +92,57 @@ data:
       result.message = result.message .. ". " .. hint
     end
     return result
+  resource.customizations.health.controlplane.cluster.x-k8s.io_KubeadmControlPlane: |
+    local hints = {
+      ["default/homelab"] = "Each machine is held until a run permits its removal, control plane first; the run names the next one in RolloutPermit capi-rollout-homelab. If no run is active: capi-rollout submit --scope all --cluster homelab --cluster-namespace default --namespace argo",
+    }
+    local function check()
+      local status = obj.status or {}
+      local function health(name, message)
+        return {status = name, message = message}
+      end
+      local found = {}
+      for _, condition in ipairs((status.v1beta2 or status).conditions or {}) do
+        found[condition.type] = condition
+      end
+      local function is(name, value)
+        return found[name] ~= nil and found[name].status == value
+      end
+      if (obj.metadata.annotations or {})["cluster.x-k8s.io/paused"] ~= nil or is("Paused", "True") then
+        return health("Suspended", "paused: no machine is replaced or created")
+      end
+      if found["RollingOut"] == nil or found["RollingOut"].observedGeneration ~= obj.metadata.generation then
+        return health("Progressing", "the provider has not seen this generation yet")
+      end
+      for _, name in ipairs({"RollingOut", "Remediating", "ScalingUp", "ScalingDown"}) do
+        if is(name, "True") then
+          return health("Progressing", name .. ": " .. (found[name].message or "True"))
+        end
+      end
+      for _, name in ipairs({"Available", "MachinesReady"}) do
+        if not is(name, "True") then
+          return health("Progressing", name .. ": " .. ((found[name] or {}).message or "not reported yet"))
+        end
+      end
+      return health("Healthy", "as reported by the provider; capi-rollout-orchestrator checks the machines")
+    end
+    local result, status = check(), obj.status or {}
+    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
+    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
+      if owner.kind == "Cluster" then
+        cluster = owner.name
+      end
+    end
+    local conditions = {}
+    for _, condition in ipairs((status.v1beta2 or {}).conditions or status.conditions or {}) do
+      conditions[condition.type] = condition.status
+    end
+    local hint = hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]
+    local paused = obj.spec.paused or (obj.metadata.annotations or {})["cluster.x-k8s.io/paused"]
+    if hint and not paused and (conditions.RollingOut == "True" or (status.replicas or 0) > (obj.spec.replicas or 1)) then
+      result.message = result.message .. ". " .. hint
+    end
+    return result
   resource.customizations.health.capi-rollout.github.io_RolloutPermit: |
     local status = obj.status or {}
     local message = "no run has reported yet"

@@ -53,9 +53,9 @@ spec:
       description: Maximum reboots and deletes per generation and per 24 h. 0 disables remediation.
       value: "0"
     - name: remediate
-      description: Allowed remediation actions. Use reboot to never delete a Machine, e.g. with local disks.
+      description: Allowed remediation actions. reboot-delete also deletes a Machine, with its local data.
       enum: [reboot-delete, reboot]
-      value: reboot-delete
+      value: reboot
     - name: rebootMode
       description: Talos reboot mode for remediation.
       enum: [default, powercycle, force]
@@ -79,13 +79,13 @@ spec:
       description: Accept an os:admin Talos credential.
       value: "false"
     - name: repairAfter
-      description: "Enforce mode: how long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes."
+      description: How long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes.
       value: "10m"
     - name: repair
-      description: "Enforce mode: remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge."
+      description: Remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge.
       value: "false"
     - name: repairMachines
-      description: "Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge."
+      description: Comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge.
       value: ""
   activeDeadlineSeconds: 1500
   securityContext:
@@ -138,7 +138,7 @@ spec:
       - {name: call}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "1"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -233,13 +233,12 @@ spec:
           defaults:
             deadline: "48h"
           default/homelab:
-            automaticRuns: trigger
-            preconditions: references,talosctl,hosts,images,localVolumes,workloads,nodeTest
-            stopUntilSubmit: "true"
+            automaticRuns: continue
+            preconditions: references,talosctl,hosts,images,disruptionBudgets=capi-rollout-kubeconfigs,localVolumes,workloads,nodeTest
             allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers
-      - {name: contract, value: "2"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}

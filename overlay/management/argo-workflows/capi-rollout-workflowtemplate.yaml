@@ -13,6 +13,7 @@ metadata:
   annotations:
     workflows.argoproj.io/title: "CAPI rollout: control plane first, one machine at a time"
     workflows.argoproj.io/description: "Rolls out a cluster that has no spare machine: control plane first, then workers, one machine at a time. Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current machine. After a change to workers alone, submit a run with scope=workers."
+    capi-rollout/safe-defaults: "true"
   labels: {app.kubernetes.io/part-of: capi-rollout}
   namespace: argo
 spec:
@@ -59,9 +60,9 @@ spec:
       description: Maximum reboots and deletes per generation and per 24 h. 0 disables remediation.
       value: "0"
     - name: remediate
-      description: Allowed remediation actions. Use reboot to never delete a Machine, e.g. with local disks.
+      description: Allowed remediation actions. reboot-delete also deletes a Machine, with its local data.
       enum: [reboot-delete, reboot]
-      value: reboot-delete
+      value: reboot
     - name: rebootMode
       description: Talos reboot mode for remediation.
       enum: [default, powercycle, force]
@@ -85,13 +86,13 @@ spec:
       description: Accept an os:admin Talos credential.
       value: "false"
     - name: repairAfter
-      description: "Enforce mode: how long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes."
+      description: How long a Node must not be Ready before its machine counts as broken. Choose more than a reboot takes.
       value: "10m"
     - name: repair
-      description: "Enforce mode: remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge."
+      description: Remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge.
       value: "false"
     - name: repairMachines
-      description: "Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge."
+      description: Comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge.
       value: ""
   activeDeadlineSeconds: 31536000
   securityContext:
@@ -171,7 +172,7 @@ spec:
       - {name: call}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "1"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -267,13 +268,12 @@ spec:
           defaults:
             deadline: "48h"
           default/homelab:
-            automaticRuns: trigger
-            preconditions: references,talosctl,hosts,images,localVolumes,workloads,nodeTest
-            stopUntilSubmit: "true"
+            automaticRuns: continue
+            preconditions: references,talosctl,hosts,images,disruptionBudgets=capi-rollout-kubeconfigs,localVolumes,workloads,nodeTest
             allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers
-      - {name: contract, value: "2"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -296,9 +296,7 @@ spec:
       - name: summary
         valueFrom: {default: "no summary: the step ended before it could write one", path: /tmp/outputs/summary}
       - name: timeline
-        valueFrom: &timeline-valueFrom
-          default: "no timeline: the step ended before it could write one, or its image is of an older release"
-          path: /tmp/outputs/timeline
+        valueFrom: {default: "no timeline: the step ended before it could write one", path: /tmp/outputs/timeline}
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
@@ -342,7 +340,7 @@ spec:
       - name: summary
         valueFrom: {default: "no summary: the step ended before it could write one", path: /tmp/outputs/summary}
       - name: timeline
-        valueFrom: *timeline-valueFrom
+        valueFrom: {default: "no timeline: the step ended before it could write one", path: /tmp/outputs/timeline}
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
@@ -460,11 +458,10 @@ spec:
       - {name: scope}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "1"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
-      - {name: chained, value: "true"}
     script: &next-script
       command: [python, "-m", guards, round]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
@@ -536,11 +533,10 @@ spec:
       - {name: stage}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "1"}
+      - {name: contract, value: "3"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
-      - {name: chained, value: "true"}
     script: *next-script
     outputs: {parameters: [{name: round, valueFrom: {default: "", path: /tmp/outputs/round}}]}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
@@ -608,7 +604,7 @@ spec:
         globalName: summary
         valueFrom: {default: "no summary: the step ended before it could write one", path: /tmp/outputs/summary}
       - name: timeline
-        valueFrom: *timeline-valueFrom
+        valueFrom: {default: "no timeline: the step ended before it could write one", path: /tmp/outputs/timeline}
       - {name: replaced, valueFrom: {default: "0", path: /tmp/outputs/replaced}}
       - {name: down, valueFrom: {default: "0", path: /tmp/outputs/down}}
       - {name: acts, valueFrom: {default: "0", path: /tmp/outputs/acts}}

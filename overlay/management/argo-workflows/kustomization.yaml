@@ -3,6 +3,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - capi-rollout-workflowtemplate.yaml
+- capi-rollout-backstop-workflowtemplate.yaml
 - capi-rollout-drill-workflowtemplate.yaml
 configurations:
 - capi-rollout-kustomizeconfig.yaml

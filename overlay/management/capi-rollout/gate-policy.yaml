@@ -57,6 +57,15 @@ spec:
       resources:
       - rolloutpermits/status
       scope: Namespaced
+    - apiGroups:
+      - cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - machines
+      scope: Namespaced
   matchConditions:
   - name: not-deleting
     expression: "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
@@ -143,7 +152,7 @@ spec:
   - name: startsUpdate
     expression: |-
       // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
-      variables.pools.exists(pool, pool.startsWith({'homelab': 'TalosControlPlane/'}[?variables.cluster].orValue('/')))
+      variables.pools.exists(pool, pool.split('/')[0] in {'homelab': 'TalosControlPlane,KubeadmControlPlane'}[?variables.cluster].orValue('').split(','))
       && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
       && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
   - name: held
@@ -163,6 +172,22 @@ spec:
       // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
       || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
       && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)
+  - name: remediating
+    expression: |-
+      // A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
+      ['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
+        oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
+          .exists(c, c.type == name && c.status == 'False'))
+  - name: providerDeletes
+    expression: |-
+      (variables.cluster in ['homelab']
+        && request.userInfo.username == 'system:serviceaccount:cacppt-system:default'
+        && 'pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup' in oldObject.metadata.?annotations.orValue({})
+        && !variables.remediating)
+      || (variables.cluster in ['homelab']
+        && request.userInfo.username == 'system:serviceaccount:capi-kubeadm-control-plane-system:capi-kubeadm-control-plane-manager'
+        && 'pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup' in oldObject.metadata.?annotations.orValue({})
+        && !variables.remediating)
   validations:
   - expression: |-
       // A control-plane machine needs a permit to leave etcd or to start an in-place update.
@@ -181,7 +206,7 @@ spec:
   - expression: |-
       // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
       request.operation != 'UPDATE' || !object.?status.?probe.hasValue()
-    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.' + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0 ? ' Its clock reads ' + string(variables.clock[0]) + '.' : '')"
+    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.' + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0 ? ' Its clock reads ' + string(variables.clock[0]) + '.' : '') + (variables.cluster in ['homelab'] ? ' It gates the DELETE of the control-plane provider.' : '')"
     reason: Invalid
   - expression: |-
       // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
@@ -201,6 +226,11 @@ spec:
           && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))
     message: an expired permit cannot be renewed
     reason: Invalid
+  - expression: |-
+      // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
+      request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0
+    messageExpression: "'held by capi-rollout until a run permits removing this control-plane machine.' + variables.lapsed + ' If no run is active: capi-rollout submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -398,7 +428,7 @@ spec:
     messageExpression: "'protected by capi-rollout: removing ' + string(variables.dropped[0].name) + ' from the topology of Cluster ' + string(variables.cluster) + ' deletes all its machines at once. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool $(kubectl -n default get machinedeployments.cluster.x-k8s.io -l cluster.x-k8s.io/cluster-name=' + string(variables.cluster) + ',topology.cluster.x-k8s.io/deployment-name=' + string(variables.dropped[0].name) + ' -o name | cut -d/ -f2) --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: "request.kind.kind != 'RolloutPermit' || object.?status.?message.orValue('') != 'capi-rollout protection probe'"
-    message: capi-rollout protection probe rejected. An override that expires lifts no protection.
+    message: capi-rollout protection probe rejected.
     reason: Invalid
 ---
 apiVersion: admissionregistration.k8s.io/v1

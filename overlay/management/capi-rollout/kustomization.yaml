@@ -8,3 +8,4 @@ resources:
 - gate-policy.yaml
 - sensor-capi-rollout.yaml
 - event-source-capi-rollout.yaml
+- cron-workflow-capi-rollout.yaml

@@ -26,6 +26,14 @@ metadata:
 apiVersion: v1
 kind: ServiceAccount
 metadata:
+  name: capi-rollout-backstop
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
   name: capi-rollout-sensor
   namespace: argo
   labels:
@@ -55,6 +63,14 @@ rules:
   verbs:
   - get
   - list
+- apiGroups:
+  - argoproj.io
+  resources:
+  - cronworkflows
+  resourceNames:
+  - capi-rollout-backstop
+  verbs:
+  - get
 - apiGroups:
   - events.k8s.io
   resources:
@@ -90,6 +106,12 @@ rules:
   - bootstrap.cluster.x-k8s.io
   resources:
   - talosconfigtemplates
+  verbs:
+  - list
+- apiGroups:
+  - bootstrap.cluster.x-k8s.io
+  resources:
+  - kubeadmconfigtemplates
   verbs:
   - list
 - apiGroups:
@@ -203,6 +225,7 @@ rules:
   - controlplane.cluster.x-k8s.io
   resources:
   - taloscontrolplanes
+  - kubeadmcontrolplanes
   verbs:
   - get
   - list
@@ -212,6 +235,14 @@ rules:
   resources:
   - talosconfigs
   - talosconfigtemplates
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
   verbs:
   - get
   - list
@@ -303,6 +334,7 @@ rules:
   - controlplane.cluster.x-k8s.io
   resources:
   - taloscontrolplanes
+  - kubeadmcontrolplanes
   verbs:
   - get
   - list
@@ -312,6 +344,14 @@ rules:
   resources:
   - talosconfigs
   - talosconfigtemplates
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
   verbs:
   - get
   - list
@@ -377,6 +417,99 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: capi-rollout-event-source
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: capi-rollout-backstop
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - cluster.x-k8s.io
+  resources:
+  - clusters
+  verbs:
+  - get
+- apiGroups:
+  - cluster.x-k8s.io
+  resources:
+  - machines
+  - machinesets
+  - machinedeployments
+  - machinehealthchecks
+  verbs:
+  - list
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - create
+- apiGroups:
+  - controlplane.cluster.x-k8s.io
+  resources:
+  - taloscontrolplanes
+  - kubeadmcontrolplanes
+  verbs:
+  - get
+  - list
+- apiGroups:
+  - bootstrap.cluster.x-k8s.io
+  resources:
+  - talosconfigs
+  verbs:
+  - get
+  - list
+- apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - metalmachines
+  verbs:
+  - get
+  - list
+  - watch
+- apiGroups:
+  - events.k8s.io
+  resources:
+  - events
+  verbs:
+  - get
+  - list
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  resourceNames:
+  - capi-rollout-homelab
+  verbs:
+  - get
+  - update
+- apiGroups:
+  - capi-rollout.github.io
+  resources:
+  - rolloutpermits
+  resourceNames:
+  - capi-rollout-homelab
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: capi-rollout-backstop
+  namespace: default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: capi-rollout-backstop
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-backstop
   namespace: argo
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -452,4 +585,65 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: capi-rollout-sensor
+  namespace: argo
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: capi-rollout-backstop-run
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+rules:
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflowtaskresults
+  verbs:
+  - create
+  - patch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflows
+  verbs:
+  - get
+  - list
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflowtemplates
+  resourceNames:
+  - capi-rollout-orchestrator
+  verbs:
+  - get
+- apiGroups:
+  - argoproj.io
+  resources:
+  - workflows
+  verbs:
+  - create
+- apiGroups:
+  - argoproj.io
+  resources:
+  - cronworkflows
+  resourceNames:
+  - capi-rollout-backstop
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: capi-rollout-backstop-run
+  namespace: argo
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: capi-rollout-backstop-run
+subjects:
+- kind: ServiceAccount
+  name: capi-rollout-backstop
   namespace: argo

@@ -38,3 +38,4 @@ spec:
         apiGroup: infrastructure.cluster.x-k8s.io
         kind: MetalMachineTemplate
         name: homelab-workers
+# Checksum of homelab-workers: 92bf85bb53f43d88

@@ -28,3 +28,4 @@ spec:
         machine:
           sysctls:
             vm.nr_hugepages: "1024"
+# Checksum of homelab-workers: 083977383b2d3e42

@@ -38,3 +38,4 @@ spec:
           etcd:
             advertisedSubnets:
             - "192.168.10.0/24"
+# Checksum of homelab-control-plane: 24021d6b861e3920
