@@ -43,8 +43,8 @@ examples:
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
   {_OFFLINE_EXAMPLE}   offline"""
 _NO_PROVIDER_NOTE = (
-    "without --provider, the file names no controlPlaneProvider. Set that key unless the control plane has Sidero "
-    "Labs' Talos provider (docs/providers.md)"
+    "without --provider, the file names no controlPlaneProvider. The gate holds every supported provider, but Argo "
+    "Events starts runs only for Talos (docs/providers.md)"
 )
 
 

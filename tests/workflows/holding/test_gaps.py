@@ -214,10 +214,10 @@ def test_watch_mode_is_reported_and_fails_verify_unless_the_config_chooses_it(ru
 
 
 @pytest.mark.parametrize(("flags", "warns"), [((), True), (("--provider", "talos"), False)])
-def test_offline_init_says_which_provider_it_assumes(run, flags, warns):
+def test_offline_init_says_if_it_names_no_provider(run, flags, warns):
     result = run("init", "--site", "new.yaml", "--cluster", "a", "--machines", "v1beta1/Metal3Machine", *flags)
     assert ("controlPlaneProvider" in result.stderr) is warns
-    assert load("new.yaml").clusters[0].control_plane_provider == "talos"
+    assert load("new.yaml").clusters[0].control_plane_provider == (None if warns else "talos")
 
 
 @pytest.mark.parametrize("held", [0, 2, 28, 30])
