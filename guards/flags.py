@@ -194,7 +194,7 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     """Parse the inputs of the `submit` step, with which a user's own Workflow starts a run. Raise BadInput."""
     run_arguments = _read_run_arguments(texts)
-    run_input_names = {"cluster", "clusters", *(spec.name for spec in USER_PARAMETER_SPECS)}
+    run_input_names = {"cluster", "clusters", "unorderedClusters", *(spec.name for spec in USER_PARAMETER_SPECS)}
     step_inputs = {name: value for name, value in texts.items() if name not in run_input_names}
     return _validate_parameters({**step_inputs, "arguments": run_arguments}, SubmitParameters, SUBMIT_SPECS)
 
@@ -202,10 +202,16 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
 def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
     """Return the arguments of the run to submit. Empty inputs are left out, so that they keep their defaults.
 
-    The input `cluster` selects one of the config file's clusters, which the input `clusters` lists.
+    The input `cluster` selects one of the config file's clusters, which the input `clusters` lists. The input
+    `unorderedClusters` lists those that can roll out ahead of the step.
     """
     known_clusters = texts.get("clusters", "").split(",")
     namespace, name = find_cluster(texts.get("cluster", ""), known_clusters)
+    if f"{namespace}/{name}" in texts.get("unorderedClusters", "").split(","):
+        raise BadInput(
+            f"cluster {namespace}/{name} has a trigger or is in watch mode, so a change can roll out ahead of this "
+            "step. Next: enforce it with trigger: false, run capi-rollout install, and build this Workflow again"
+        )
     arguments = {"clusterName": name, "clusterNamespace": namespace}
     for spec in USER_PARAMETER_SPECS:
         if value := texts.get(spec.name):

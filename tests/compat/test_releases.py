@@ -55,7 +55,6 @@ ACCEPTED = {
 
 
 @pytest.mark.thorough
-@pytest.mark.filterwarnings("ignore:cluster default/homelab has a trigger")  # as the recorded configs do
 @pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.stem)
 def test_current_interface_is_backward_compatible_with_each_recorded_release(
     release: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -23,7 +23,6 @@ LATEST = "3b3daadd"
 
 
 @pytest.mark.thorough
-@pytest.mark.filterwarnings("ignore:cluster default/homelab has a trigger")  # as the recorded configs do
 @pytest.mark.parametrize("name", CONFIGS)
 def test_config_file_exports_the_same_cluster_api_objects(name, tmp_path):
     assert cluster_api_objects(CONFIGS[name]["config"], tmp_path / "site") == CONFIGS[name]["objects"]

@@ -16,7 +16,7 @@ as `{{item}}`. Only Argo knows its value, so the step's pod validates it. A clus
 import os
 import re
 import warnings
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, TypedDict, Unpack
 
 from hera.workflows import DAG, Parallel, Step, Steps, Task, Workflow, models
@@ -60,8 +60,8 @@ def rollout(
     """Add a step to the enclosing `Steps` or `DAG` that starts a run, waits, and succeeds only if the run did.
 
     It returns Hera's `Step` or `Task`, whose output parameters are `run`, `exit-code` and `findings`. It labels the
-    Workflow with `argo.instanceID`, and gives a `UserWarning` if the cluster can roll out before the step begins. That
-    warning can be missing if the cluster's name is an Argo expression.
+    Workflow with `argo.instanceID`. It refuses a cluster that can roll out ahead of the step: one in watch mode, or one
+    whose trigger or backstop starts runs. If only Argo knows the cluster's name, the step fails instead.
 
     `argo retry` follows the same run again, whereas `argo resubmit` starts a new one. So does each attempt of a
     `retryStrategy` on the enclosing `Steps` or `DAG`. Under `templateReferencing: Strict`, put your steps into a
@@ -75,7 +75,7 @@ def rollout(
         options: Further arguments of Hera's `Step` or `Task`, such as `when`, `depends` or `with_items`.
 
     Raises:
-        RunError: An argument is invalid, or the enclosing Workflow could never run the step.
+        RunError: An argument is invalid, the cluster would not wait for the step, or the step could never run.
     """
     with translate_errors():
         site = as_site(site)
@@ -87,13 +87,18 @@ def rollout(
         _require_free_mutex(arguments["cluster"])
 
     name = _step_name(name, cluster)
+    for target in _target_clusters(site, arguments["cluster"], options.get("with_items")):
+        if why := submit_step.why_ahead_of_step(site, target):
+            raise RunError(why)
     if site.argo.instance_id:
         own_labels = workflow.labels or {}
         workflow.labels = instance_labels(site.argo.instance_id) | own_labels
-
-    targets = _target_clusters(site, arguments["cluster"], options.get("with_items"))
-    for warning in _find_warnings(site, workflow, targets):
-        warnings.warn(warning, stacklevel=2)
+        if (instance := workflow.labels[INSTANCE_LABEL]) != site.argo.instance_id:
+            warnings.warn(
+                f"the Workflow has the instance ID {instance!r}, so the controller of argo.instanceID "
+                f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}",
+                stacklevel=2,
+            )
 
     step_class: Callable[..., Task | Step] = Task if isinstance(block, DAG) else Step
     return step_class(name=name, template=submit_step.build_submit_template(site), arguments=arguments, **options)
@@ -192,37 +197,6 @@ def _target_clusters(site: Site, cluster: str, with_items: object) -> list[Clust
         pattern = cluster.replace(" ", "")  # Argo also accepts `{{ item }}`
         names = {pattern.replace("{{item}}", str(item)) for item in with_items}
     return [entry for entry in site.clusters if entry.name in names or _cluster_key(entry) in names]
-
-
-def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterator[str]:
-    """Warn if the runs' controller would ignore the Workflow, or if a target can roll out without waiting for it."""
-    instance = (workflow.labels or {}).get(INSTANCE_LABEL)
-    if site.argo.instance_id and instance != site.argo.instance_id:
-        yield (
-            f"the Workflow has the instance ID {instance!r}, so the controller of argo.instanceID "
-            f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
-        )
-
-    starts_runs_automatically = site.events.enabled or site.backstop_starts_runs
-    for cluster in targets:
-        key = _cluster_key(cluster)
-        if not site.enforces(cluster):
-            yield (
-                f"cluster {key} is in watch mode, so a change rolls out without waiting for this Workflow. "
-                "Next: remove enforce: false, set trigger: false on the cluster, then capi-rollout install"
-            )
-        elif not cluster.trigger:
-            continue  # no run starts by itself
-        elif site.backstop_mode == "all":
-            yield (
-                f"cluster {key} has a trigger, and with `backstop: all` any change starts a run without waiting for "
-                "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
-            )
-        elif site.adapter_of(cluster) and starts_runs_automatically:
-            yield (
-                f"cluster {key} has a trigger, so a change to its control plane starts a run without waiting for "
-                "this Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
-            )
 
 
 def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:

@@ -16,7 +16,9 @@ import yaml
 from hera.workflows import DAG, CronWorkflow, Parameter, Steps, Workflow, WorkflowTemplate, script
 
 import workflows
+from guards.flags import BadInput, read_submit_parameters
 from tests.guards.library.test_recorded import Recording
+from tests.guards.runner.test_submitter import INPUTS
 from tests.support.cli.fakeapi import FakeApi, kubeconfig
 from tests.support.cli.simulated import DONE
 from tests.workflows.manifests.reading import part
@@ -56,8 +58,7 @@ def in_steps() -> Workflow:
         staging = rollout(FLEET, "staging", {"acknowledge": True, "maxConcurrentUnavailable": 2})
         with steps.parallel():
             rollout(FLEET, "production", {"scope": "{{workflow.parameters.scope}}"})
-            with pytest.warns(UserWarning, match="edge/lab has a trigger"):
-                rollout(FLEET, "edge/lab", name="far")
+            rollout(FLEET, "edge/shop", name="far")
         rollout(FLEET, "{{item}}", with_items=["staging", "shop"])
         show(arguments=[staging.get_parameter("findings")])
     return built
@@ -77,7 +78,7 @@ def test_steps_get_their_names_clusters_and_parameters() -> None:
     assert [call["name"] for call in (staging, production, far, each)] == ["staging", "production", "far", "rollout"]
     assert arguments(staging).items() >= {"acknowledge": "true", "maxConcurrentUnavailable": "2"}.items()
     assert arguments(production)["scope"] == "{{workflow.parameters.scope}}"
-    assert [arguments(call)["cluster"] for call in (staging, far, each)] == ["default/staging", "edge/lab", "{{item}}"]
+    assert [arguments(call)["cluster"] for call in (staging, far, each)] == ["default/staging", "edge/shop", "{{item}}"]
     assert arguments(shown) == {"findings": "{{steps.staging.outputs.parameters.findings}}"}
 
 
@@ -134,24 +135,38 @@ def test_step_that_could_never_run_is_refused(kind: Any, outer: Any, inner: Any)
 
 
 NO_EVENTS = {"events": {"enabled": False}}
+OTHER = METAL | {"name": "rke", "controlPlaneProvider": "other"}
 
 
 @pytest.mark.parametrize(
-    ("config", "cluster", "options", "warning"),
+    ("config", "cluster", "options", "cause"),
     [
         ({}, "homelab", {}, "default/homelab has a trigger"),
         (NO_EVENTS | {"backstop": True}, "homelab", {}, "default/homelab has a trigger"),
-        ({"backstop": "all"}, "homelab", {}, "any change starts a run"),
+        ({"backstop": "all", "clusters": [OTHER]}, "rke", {}, "default/rke has a trigger"),
         ({}, "{{item}}", {"with_items": ["staging", "homelab"]}, "default/homelab has a trigger"),
         ({}, "edge/{{ item }}", {"with_items": ["shop", "lab"]}, "edge/lab has a trigger"),
         ({"clusters": CLUSTERS[2:3]}, "{{workflow.parameters.name}}", {}, "default/homelab has a trigger"),
         (NO_EVENTS, "default/lab", {}, "default/lab is in watch mode"),
     ],
 )
-def test_cluster_that_would_overtake_the_workflow_warns_at_the_call(config, cluster, options, warning):
-    with workflow(), Steps(name="all"), pytest.warns(UserWarning, match=warning) as warned:
+def test_cluster_that_would_overtake_the_workflow_is_refused(config, cluster, options, cause):
+    with workflow(), Steps(name="all") as steps, pytest.raises(RunError, match=f"{cause}.*trigger: false") as raised:
         rollout(Site.model_validate(CONFIG | config), cluster, **options)
-    assert [message.filename for message in warned] == [__file__]
+    assert (raised.value.exit_code, steps.sub_steps) == (2, [])
+
+
+def test_pod_refuses_such_a_cluster_if_only_argo_knows_its_name():
+    with workflow() as built, Steps(name="all"):
+        rollout(FLEET, "{{workflow.parameters.name}}")
+    ((call,),) = part(built.to_dict(), "all")["steps"]
+    declared = {each["name"]: each for each in part(built.to_dict(), call["template"])["inputs"]["parameters"]}
+    inputs = INPUTS | arguments(call) | {"unorderedClusters": declared["unorderedClusters"]["value"]}
+
+    assert read_submit_parameters(inputs | {"cluster": "shop"}).arguments["clusterNamespace"] == "edge"
+    for name in ("homelab", "default/lab", "edge/lab"):
+        with pytest.raises(BadInput, match=f"{name} .*trigger: false"):
+            read_submit_parameters(inputs | {"cluster": name})
 
 
 @pytest.mark.parametrize(
@@ -160,10 +175,10 @@ def test_cluster_that_would_overtake_the_workflow_warns_at_the_call(config, clus
         ({}, "staging"),
         ({}, "{{workflow.parameters.name}}"),
         (NO_EVENTS, "homelab"),
-        ({"clusters": [METAL | {"name": "rke", "controlPlaneProvider": "other"}]}, "rke"),
+        ({"clusters": [OTHER]}, "rke"),
     ],
 )
-def test_cluster_without_a_known_trigger_gives_no_warning(config, cluster, recwarn):
+def test_cluster_without_a_known_trigger_is_accepted(config, cluster, recwarn):
     with workflow(), Steps(name="all"):
         rollout(Site.model_validate(CONFIG | config), cluster)
     assert recwarn.list == []

@@ -14,11 +14,25 @@ from guards.shared.naming import SUBMITTER_ACCOUNT
 from workflows.manifests.argo import steps
 from workflows.manifests.argo.expressions import constant_inputs
 from workflows.manifests.argo.isolated import Script, isolate_hera_context
-from workflows.site import Site
+from workflows.site import Cluster, Site
 
 _TEMPLATE_NAME = "capi-rollout"
 CLUSTER_PARAMETERS = ("clusterName", "clusterNamespace")
 """The run parameters that follow from the step's input `cluster`."""
+
+
+def why_ahead_of_step(site: Site, cluster: Cluster) -> str:
+    """Return why a change could roll out before the step begins, with the fix. Return "" if the cluster waits."""
+    subject = f"cluster {cluster.namespace}/{cluster.name}"
+    fix = "set trigger: false on the cluster, then capi-rollout install"
+    if not site.enforces(cluster):
+        return (
+            f"{subject} is in watch mode, so a change rolls out ahead of this step. Next: remove enforce: false, {fix}"
+        )
+    watches_control_plane = site.adapter_of(cluster) and (site.events.enabled or site.backstop_starts_runs)
+    if cluster.trigger and (watches_control_plane or site.backstop_mode == "all"):
+        return f"{subject} has a trigger, so a change starts a run ahead of this step. Next: {fix}"
+    return ""
 
 
 @isolate_hera_context
@@ -29,7 +43,9 @@ def build_submit_template(site: Site) -> Script:
     for spec in USER_PARAMETER_SPECS:
         if spec.name not in CLUSTER_PARAMETERS:
             inputs.append(Parameter(name=spec.name, default=""))
-    inputs += constant_inputs(steps.FIXED_STEP_INPUTS | {"node": "{{node.name}}"})
+    unordered = [f"{each.namespace}/{each.name}" for each in site.clusters if why_ahead_of_step(site, each)]
+    own_inputs = {"node": "{{node.name}}", "unorderedClusters": ",".join(unordered)}
+    inputs += constant_inputs(steps.FIXED_STEP_INPUTS | own_inputs)
 
     outputs = [
         steps.file_output(RUN_OUTPUT, default=""),
