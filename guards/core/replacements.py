@@ -175,3 +175,7 @@ class ReplacementRecords:
     cluster_uid: str = ""  # when the records were written; a different live UID indicates a restore from a backup
     passed: tuple[Replacement, ...] = ()  # the closed ones whose successors are looked at again before each permit
     cluster_baseline: ClusterBaseline | None = None  # of the rollout to which these replacements belong
+    last_copy_names: frozenset[str] = frozenset()
+    """The workers that may hold a last copy. Runs go by the Lease; this copy is for the admission policy."""
+    released_targets: frozenset[str] = frozenset()
+    """The pools or the Cluster, as `KIND/NAME`, in which the admission policy holds no MachineHealthCheck."""

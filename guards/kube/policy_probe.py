@@ -29,7 +29,13 @@ from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_D
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 
 _ANY_TIME = "2000-01-01T00:00:00Z"
-_PROBE = {"probe": True, "currentSets": {}, "currentSetsExpireAt": _ANY_TIME, "workloads": {"readAt": _ANY_TIME}}
+_PROBE = {
+    "probe": True,
+    "currentSets": {},
+    "currentSetsExpireAt": _ANY_TIME,
+    "workloads": {"readAt": _ANY_TIME},
+    "lastCopies": [],
+}
 """The status that the probe writes. An outdated CRD rejects it. The policy quotes its clock because of the expiry."""
 _POLICY_TIME = re.compile(re.escape(GATE_CLOCK_PREFIX) + r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)")
 CLOCK_TOLERANCE = timedelta(seconds=5)

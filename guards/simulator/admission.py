@@ -9,7 +9,7 @@ RolloutPermit takes precedence over them.
 from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
@@ -20,6 +20,7 @@ ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
 DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+_SAME_MOMENT = timedelta(seconds=10)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +110,21 @@ class Admission:
         if has_hook and not _is_marked_for_remediation(machine):
             return self._admits_removal(machine, self._grants_for_delete())
         return self._apply_binding(is_valid=True)
+
+    def admits_worker_delete(self, machine: MachineRecord) -> bool:
+        """Return whether the admission policy lets a MachineSet delete its Machine.
+
+        Only a worker that it has begun to remediate is held, and only if it may have the last copy of some data.
+        """
+        status = self.cached_revision.status or {}
+        if machine.deleted is not None or not is_remediation_due(machine) or not _may_have_last_copy(status, machine):
+            return self._apply_binding(is_valid=True)
+
+        grants = self._grants_for_delete()
+        owners = [owner for owner in (machine.pool, machine.pool.owner) if owner]
+        is_released = any(f"{owner.kind}/{owner.name}" in status.get("released", []) for owner in owners)
+        is_permitted = grants.allow_removal(machine) or _is_permitted_worker(status, machine)
+        return self._apply_binding(is_released or is_permitted or self._is_ungated(machine.pool, grants))
 
     def _admits_removal(self, machine: MachineRecord, grants: Grants) -> bool:
         if machine.deleted is not None:
@@ -245,6 +261,53 @@ class Admission:
 def _is_marked_for_remediation(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
     return machine.has_condition("HealthCheckSucceeded", "False") and machine.has_condition("OwnerRemediated", "False")
+
+
+def is_remediation_due(machine: MachineRecord) -> bool:
+    """Return whether the Machine's MachineSet has begun to delete it for a MachineHealthCheck."""
+    is_marked = machine.has_condition("OwnerRemediated", "False")
+    return is_marked and machine.conditions["OwnerRemediated"].reason == "MachineDeleting"
+
+
+def _may_have_last_copy(status: Object, machine: MachineRecord) -> bool:
+    if machine.name in status.get("lastCopies", []):
+        return True
+    records = list(status.get("replacements", {}).values())
+    if _was_never_ready(machine, [record for record in records if record.get("successor") == machine.name]):
+        return False
+
+    failed_at = machine.conditions["OwnerRemediated"].last_transition_at
+    for permit in _unrevoked_permits(status):
+        if "expiresAt" not in permit or failed_at <= datetime.fromisoformat(permit["expiresAt"]):
+            return True
+    return not all(record.get("checked") and "availableAt" in record for record in records)
+
+
+def _was_never_ready(machine: MachineRecord, own_records: list[Object]) -> bool:
+    """Return whether the worker's Node has never been Ready. `own_records` are those that name it as successor."""
+    if any(record.get("wasReady") for record in own_records):
+        return False
+    if not machine.has_node_ref:
+        return True
+    if "NodeReady" not in machine.conditions or machine.has_condition("NodeReady"):
+        return False
+
+    changed_at = machine.conditions["NodeReady"].last_transition_at
+    if any(record.get("nodeChangedAt") == f"{changed_at:%Y-%m-%dT%H:%M:%SZ}" for record in own_records):
+        return True
+    if machine.node_seen_at is None or not machine.has_condition("Available", "False"):
+        return False
+    was_never_available = abs(machine.conditions["Available"].last_transition_at - machine.created_at) <= _SAME_MOMENT
+    return was_never_available and changed_at <= machine.node_seen_at + _SAME_MOMENT
+
+
+def _is_permitted_worker(status: Object, machine: MachineRecord) -> bool:
+    """Return whether a run has permitted a scale-down of the worker's MachineSet, and expects it to take this one."""
+    record = status.get("replacements", {}).get(machine.name)
+    if record is None or "departedAt" in record or machine.owner is None:
+        return False
+    owner = machine.owner.kind, machine.owner.name
+    return any((permit["kind"], permit["name"]) == owner for permit in _unrevoked_permits(status))
 
 
 def _unrevoked_permits(status: Object) -> list[Object]:

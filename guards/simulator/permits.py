@@ -13,7 +13,7 @@ from guards.simulator.stored import StoredObject
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
-    "clusterUID", "currentSetsExpireAt", "passed", "workloads",
+    "clusterUID", "currentSetsExpireAt", "passed", "workloads", "lastCopies", "released",
 }  # fmt: skip
 """The fields that the CRD declares in the RolloutPermit's status."""
 

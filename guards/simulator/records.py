@@ -94,6 +94,15 @@ class MachineSetRecord(ObjectRecord):
     replicas: int
 
 
+@dataclass(slots=True, kw_only=True, eq=False)
+class HealthCheckRecord(ObjectRecord):
+    """A MachineHealthCheck of workers."""
+
+    selector: dict[str, str]  # labels
+    unhealthy_seconds: float  # how long a Node may be not Ready
+    startup_seconds: float  # how long a Machine may lack a Node; 0 for ever
+
+
 _NETWORK_NOT_READY = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady"
 """The kubelet's NotReady message until the Node's network is ready."""
 
@@ -182,6 +191,7 @@ class MachineRecord(ObjectRecord):
     hook_wait_started_at: datetime | None = None  # when the deletion began to wait for pre-terminate hooks
     updating_reason: str = ""  # of the Updating condition; empty unless that is True
     update_fails: bool = False
+    recheck_at_second: float = -math.inf  # when its MachineHealthCheck or a rejected remediation looks at it again
     old_kubelet_version: str = ""  # what the kubelet still runs during an in-place update
     conditions: dict[str, Condition] = field(default_factory=dict)
 

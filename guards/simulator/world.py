@@ -12,6 +12,7 @@ from guards.simulator.controllers import lifecycle, machine_status
 from guards.simulator.controllers.community import reconcile_community
 from guards.simulator.controllers.control_plane import add_pre_terminate_hooks
 from guards.simulator.controllers.deployments import create_machine_set, machine_sets_of, reconcile_deployment
+from guards.simulator.controllers.health_checks import check_health
 from guards.simulator.controllers.kubeadm import reconcile_kubeadm
 from guards.simulator.controllers.siderolabs import reconcile_control_plane
 from guards.simulator.engine import Action
@@ -141,6 +142,7 @@ class World(ClusterState):
         if pool.scope == "control-plane":
             _RECONCILERS[self.provider](self, pool)
         else:
+            check_health(self, pool)
             reconcile_deployment(self, pool)
 
     def refresh_all(self) -> None:

@@ -61,7 +61,7 @@ class SiteKeys(ConfigSection):
     until a run permits it. `false` turns all that off. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
-    """The Kubernetes user name of Cluster API's core controller, which `protect` allows to delete pools.
+    """The Kubernetes user name of Cluster API's core controller, by which the gate and `protect` recognize it.
 
     Set it only if that controller does not run as a ServiceAccount named `capi-manager`.
     """

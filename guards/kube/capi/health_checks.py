@@ -1,7 +1,7 @@
 """Read the MachineHealthChecks that may delete this Cluster's Machines, and their timeouts.
 
-The gate does not stop a MachineHealthCheck. If its timeout is shorter than a bare-metal host needs to install or to
-reboot, it deletes a machine that would have become Ready.
+The gate holds a MachineHealthCheck only for a worker that may have a last copy. If its timeout is shorter than a
+bare-metal host needs to install or to reboot, it deletes a machine that would have become Ready.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -143,6 +143,12 @@ def is_failing(machine: Object, path: tuple[str, ...]) -> bool:
     return any(get_condition(machine, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
 
 
+def is_remediation_due(machine: Object, path: tuple[str, ...]) -> bool:
+    """Return whether the Machine's owner has begun to delete it for a MachineHealthCheck."""
+    remediated = get_condition(machine, path, "OwnerRemediated")
+    return remediated.status is Ready.FALSE and remediated.reason == "MachineDeleting"
+
+
 def awaits_bootstrap_data(machine: Object, version: str) -> bool:
     """Return whether the bootstrap provider has yet to generate the Machine's configuration."""
     return _first_condition(machine, version, *BOOTSTRAP_CONDITIONS).status is Ready.FALSE

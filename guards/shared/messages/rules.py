@@ -29,7 +29,7 @@ RuleId = Literal[
     # INFO_RULES
     "newest-spec", "window", "clock", "required-condition", "credential", "in-place", "update-failed", "drain",
     "etcd-hook", "quorum-hold", "unserved-hook", "stuck-deletion", "no-effect", "run-limit", "expiring", "no-run",
-    "stalled-run", "note", "act",
+    "stalled-run", "held-worker", "note", "act",
     # GATE_RULES
     "next", "permit", "order", "quorum", "budget", "unknown", "scope", "replacement", "suspended", "maintenance",
     "soak", "check", "workload", "baseline", "heartbeat", "downtime", "recovery", "hook", "approval", "back-off",
@@ -191,6 +191,7 @@ INFO_RULES = {
     "expiring": RuleTraits(),
     "no-run": RuleTraits(),  # the backstop may not start a run for waiting work
     "stalled-run": RuleTraits(),
+    "held-worker": RuleTraits(is_warning=True, headline="A worker is down, and the gate holds its MachineHealthCheck"),
     "note": RuleTraits(),  # a warning about the objects that the run reads
     "act": RuleTraits(),  # a reboot or a delete, and its outcome
 }

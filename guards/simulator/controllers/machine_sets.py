@@ -1,25 +1,30 @@
 """A minimal model of the MachineSet controller of Cluster API v1.14, which keeps a set's Machines at its replicas.
 
-A set must pass the preflight checks of machineset_preflight.go before it creates a Machine. Deletions are not checked.
+A set must pass the preflight checks of machineset_preflight.go before it creates a Machine. So must a remediation.
 """
 
 from enum import IntEnum, auto
 from typing import NamedTuple
 
 from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLANE
+from guards.simulator.admission import is_remediation_due
+from guards.simulator.conditions import ConditionValue
+from guards.simulator.controllers.health_checks import recheck_after, set_condition
 from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
 from guards.simulator.records import MachineRecord, MachineSetRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 PREFLIGHT_RETRY_SECONDS = 15.0
+_REJECTED_RETRY_SECONDS = 30.0
 
 
 def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) -> None:
     """Delete the MachineSet's surplus Machines, or create the missing ones if its preflight checks pass."""
     machines = machines_of(world, machine_set)
+    _remediate(world, machine_set, machines)
     surplus = max(len(machines) - machine_set.replicas, 0)
     for machine in deletion_order(machines)[:surplus]:
-        delete_machine(world, machine)
+        _delete(world, machine)
 
     missing = machine_set.replicas - len(machines)
     failure = ""
@@ -33,6 +38,29 @@ def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) ->
             provision(world, machine)
     _update_status(world, machine_set, {"blocked": failure})
     _update_status(world, machine_set, replica_counters(machines_of(world, machine_set)))
+
+
+def _remediate(world: ClusterState, machine_set: MachineSetRecord, machines: list[MachineRecord]) -> None:
+    """Delete the Machines that a MachineHealthCheck has marked, as `reconcileUnhealthyMachines` does."""
+    for machine in machines:
+        if machine.deleted is not None or not machine.has_condition("OwnerRemediated", "False"):
+            continue
+        if machine_set.template != machine_set.deployment.template:
+            set_condition(world, machine, "OwnerRemediated", ConditionValue("False", "CannotBeRemediated"))
+        elif _find_preflight_failure(world, machine_set):
+            set_condition(world, machine, "OwnerRemediated", ConditionValue("False", "RemediationDeferred"))
+            world.engine.after(PREFLIGHT_RETRY_SECONDS, lambda: world.schedule_reconcile(machine_set.deployment))
+        else:
+            set_condition(world, machine, "OwnerRemediated", ConditionValue("False", "MachineDeleting"))
+            _delete(world, machine)
+
+
+def _delete(world: ClusterState, machine: MachineRecord) -> None:
+    """Delete the Machine. Only the DELETE of one that is being remediated can be rejected, and is then repeated."""
+    if not is_remediation_due(machine) or world.admission.admits_worker_delete(machine):
+        delete_machine(world, machine)
+    else:
+        recheck_after(world, machine, _REJECTED_RETRY_SECONDS)
 
 
 def machines_of(world: ClusterState, machine_set: MachineSetRecord) -> list[MachineRecord]:
@@ -161,5 +189,7 @@ def _deletion_priority(machine: MachineRecord) -> _DeletionPriority:
     if DELETE_MACHINE in machine.annotations:
         return _DeletionPriority.ANNOTATED
     if not machine.has_node_ref or machine.conditions["NodeHealthy"].status == "False":
+        return _DeletionPriority.UNHEALTHY
+    if machine.has_condition("HealthCheckSucceeded", "False"):
         return _DeletionPriority.UNHEALTHY
     return _DeletionPriority.HEALTHY

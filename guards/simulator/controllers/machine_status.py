@@ -160,6 +160,9 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: NodeConditio
     }
     if machine.pool.scope == "workers":
         values["UpToDate"] = up_to_date_condition(machine)
+        for type_ in ("HealthCheckSucceeded", "OwnerRemediated"):  # other controllers write these
+            if type_ in machine.conditions:
+                values[type_] = value_of(machine.conditions[type_])
     else:
         # The Machine controller leaves alone what a KubeadmControlPlane has written.
         for type_ in ("UpToDate", *readiness_gates(machine)):

@@ -1,7 +1,7 @@
 """Render Machines, with their TalosConfigs and MetalMachines."""
 
 from guards.simulator.conditions import provider_id, readiness_gates
-from guards.simulator.records import MachineRecord, ObjectRecord, PoolRecord, Template
+from guards.simulator.records import HealthCheckRecord, MachineRecord, ObjectRecord, PoolRecord, Template
 from guards.simulator.wire.objects import (
     INFRASTRUCTURE_GROUP,
     Object,
@@ -192,3 +192,21 @@ def talos_spec(pool: PoolRecord, revision: str) -> Object:
         "talosVersion": "v1.12",
         "strategicPatches": [f"machine:\n  nodeAnnotations:\n    revision: {revision}\n"],
     }
+
+
+def render_health_check(record: HealthCheckRecord, capi: str, namespace: str) -> Object:
+    spec: Object = {
+        "clusterName": record.labels["cluster.x-k8s.io/cluster-name"],
+        "selector": {"matchLabels": record.selector},
+    }
+    timeout, startup_timeout = round(record.unhealthy_seconds), round(record.startup_seconds)
+    conditions = [{"type": "Ready", "status": status} for status in ("False", "Unknown")]
+    if capi == "v1beta2":
+        spec["checks"] = {
+            "nodeStartupTimeoutSeconds": startup_timeout,
+            "unhealthyNodeConditions": [condition | {"timeoutSeconds": timeout} for condition in conditions],
+        }
+    else:
+        spec["nodeStartupTimeout"] = f"{startup_timeout}s"
+        spec["unhealthyConditions"] = [condition | {"timeout": f"{timeout}s"} for condition in conditions]
+    return build_object(record, capi, namespace, spec, {})

@@ -1,6 +1,13 @@
 """Convert a record to the API object of its kind, and simulate gaps in its status, such as unwritten conditions."""
 
-from guards.simulator.records import ClusterRecord, MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
+from guards.simulator.records import (
+    ClusterRecord,
+    HealthCheckRecord,
+    MachineRecord,
+    MachineSetRecord,
+    ObjectRecord,
+    PoolRecord,
+)
 from guards.simulator.wire import kubeadm, machines, pools
 from guards.simulator.wire.objects import Object, build_object
 
@@ -8,7 +15,7 @@ ALL_CONDITIONS = "conditions"
 """The name that leaves out all v1beta2 conditions. To leave out a single condition, use its type as the name."""
 
 
-def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
+def render(record: ObjectRecord, capi: str, namespace: str) -> Object:  # noqa: C901 - one case for each kind
     match record:
         case MachineRecord():
             return machines.render_machine(record, capi, namespace)
@@ -16,6 +23,8 @@ def render(record: ObjectRecord, capi: str, namespace: str) -> Object:
             return pools.render_machine_set(record, capi, namespace)
         case ClusterRecord():
             return pools.render_cluster(record, capi, namespace)
+        case HealthCheckRecord():
+            return machines.render_health_check(record, capi, namespace)
         case PoolRecord(kind="TalosControlPlane"):
             return pools.render_control_plane(record, capi, namespace)
         case PoolRecord(kind="KubeadmControlPlane"):

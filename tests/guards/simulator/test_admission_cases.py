@@ -9,20 +9,28 @@ from guards.kube.errors import Invalid
 from guards.simulator import LAB, Simulation
 from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.records import Condition, MachineRecord, MachineSetRecord
-from tests.support.admission.case import CHANGED, DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
+from tests.support.admission.case import DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
 from tests.support.admission.table import ADMITTED, REJECTED
 from tests.support.simulator import permit_edits, strict
 
 
 def record_of(world: Simulation, subject: Subject) -> MachineRecord | MachineSetRecord:
     """Return a copy of one of the simulator's objects, with the subject's properties."""
-    pool, deleted = world.pool(subject.owner[1]), world.wall_clock() if subject.deleting else None
+    pool = world.pool("workers" if subject.is_worker else subject.owner[1])
+    deleted = world.wall_clock() if subject.deleting else None
     common = {"name": subject.name, "annotations": subject.annotations, "deleted": deleted, "generation": 1}
     if subject.kind == "MachineSet":
         return replace(machine_sets_of(world, pool)[0], status=subject.counts, **common)
-    since = datetime.fromisoformat(CHANGED)
-    conditions = {kind: Condition(status, "Test", "", since) for kind, status in subject.conditions.items()}
-    return replace(world.machines(pool)[0], conditions=conditions, **common)
+    machine = world.machines(pool)[0]
+    created_at, conditions = machine.created_at.isoformat(), {}
+    for kind, status in subject.conditions.items():
+        since = datetime.fromisoformat(subject.changed_at(kind, created_at))
+        conditions[kind] = Condition(status, subject.reasons.get(kind, "Test"), "", since)
+    if subject.is_worker:
+        found_at = datetime.fromisoformat(subject.node_found_at(created_at))
+        owner = replace(machine.owner, name=subject.owner[1])
+        common |= {"owner": owner, "node_seen": subject.node and subject.name, "node_seen_at": found_at}
+    return replace(machine, conditions=conditions, **common)
 
 
 def admits(case: Case) -> bool:
@@ -41,6 +49,8 @@ def admits(case: Case) -> bool:
     match write:
         case Start():
             return admission.admits_leaving(record)
+        case Delete() if subject.is_worker:
+            return admission.admits_worker_delete(record)
         case Delete():
             return admission.admits_delete(record)
         case Scale(body):

@@ -49,6 +49,22 @@ class Subject:
     conditions: dict[str, str] = field(default_factory=dict)
     """The status of a Machine's conditions, which all last changed at `CHANGED`."""
     deleting: bool = False
+    reasons: dict[str, str] = field(default_factory=dict)
+    """The reasons of those conditions that need one."""
+    node: str = ""
+    """What became of a worker's Node: `failed` after its service, `never Ready`, or nothing if it has none."""
+
+    @property
+    def is_worker(self) -> bool:
+        """Whether it is a Machine of the pool `workers`."""
+        return self.owner[0] == "MachineSet"
+
+    def changed_at(self, condition: str, created_at: str) -> str:
+        """Return the transition time of a condition."""
+        return created_at if self.node == "never Ready" and condition in ("NodeReady", "Available") else CHANGED
+
+    def node_found_at(self, created_at: str) -> str:
+        return created_at if self.node == "never Ready" else "2025-01-01T00:00:00Z"
 
 
 BEFORE, CHANGED, AFTER = (f"2026-01-01T00:00:0{second}Z" for second in range(3))
@@ -92,6 +108,7 @@ class Create:
 @dataclass(frozen=True)
 class Delete:
     by_provider: bool = True
+    """Whether the controller of the Machine's owner sends it, and not a person."""
 
 
 @dataclass(frozen=True)
@@ -143,6 +160,9 @@ class Case:
         """The simulator has one cluster, and submits only its controllers' writes."""
         control_plane = "KubeadmControlPlane" if self.on.provider == "kubeadm" else "TalosControlPlane"
         owners = {"Machine": control_plane, "MachineSet": "MachineDeployment"}
-        exists = self.subject.cluster == "a" and self.subject.owner[0] == owners[self.subject.kind]
+        is_worker_delete = self.subject.is_worker and isinstance(self.write, Delete)
+        exists = self.subject.cluster == "a" and (
+            self.subject.owner[0] == owners[self.subject.kind] or is_worker_delete
+        )
         is_sent = type(self.write) is not Patch and self.write != Delete(by_provider=False)
         return exists and is_sent

@@ -21,7 +21,8 @@ from workflows.holding.deployments import read_flag, read_service_account
 from workflows.holding.evidence import EXPORT_HINT
 from workflows.live.gate import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
-from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION
+from workflows.manifests.admission.policy import CORE_ACCOUNT
+from workflows.manifests.admission.protection import BUDGET_LABEL, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
 
 _EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"

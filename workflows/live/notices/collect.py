@@ -36,6 +36,7 @@ from workflows.live.notices.idle import pending_work_notices
 from workflows.live.notices.machines import (
     blocked_pool_notices,
     find_blocked_deletions,
+    held_worker_notices,
     last_copy_notices,
     late_machine_notices,
     paused_pool_notices,
@@ -188,6 +189,7 @@ def missing_data_notices(situation: Situation) -> Iterator[Insight]:
 NOTICE_SOURCES: tuple[Callable[[Situation], Iterator[Insight]], ...] = (
     lost_quorum_notices,
     gate_health_notices,
+    held_worker_notices,
     _budget_violation_notices,
     abandoned_permit_notices,
     _unreachable_cluster_notices,

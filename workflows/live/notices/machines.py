@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.explain.deletions import deletion_findings
+from guards.core.explain.held_workers import held_worker_findings
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.commands import describe_machines, kubectl
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
@@ -59,6 +60,13 @@ def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
             fields["headline"] = f"The deletion of {finding.machine} does not end"
             fields["since"] = machines_by_name[finding.machine].deleting_since
         yield notice_from_finding(Level.WARNING, finding, **fields)
+
+
+def held_worker_notices(situation: Situation) -> Iterator[Insight]:
+    """Warn of the workers that the gate keeps from their MachineHealthCheck."""
+    for finding in held_worker_findings(situation.poll):
+        impact = "It is up to date, so no run replaces it."
+        yield notice_from_finding(Level.WARNING, finding, machine=finding.machine, impact=impact)
 
 
 def last_copy_notices(situation: Situation) -> Iterator[Insight]:

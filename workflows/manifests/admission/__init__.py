@@ -1,8 +1,8 @@
 """The exported objects of enforce mode: the RolloutPermit CRD, the admission policies, and their installation order.
 
-`validations` says what the gate admits. `guards/simulator/admission.py` is an independent copy of it, so change both,
-and add a row to `tests/support/admission/table.py`, which runs against both. `policy` wraps the rules into a policy,
-and `objects` lists all that is exported.
+`validations` and `health_checks` say what the gate admits. `guards/simulator/admission.py` is an independent copy, so
+change both, and add a row to `tests/support/admission/table.py`, which runs against both. `policy` wraps the rules into
+a policy, and `objects` lists all that is exported.
 
 The key `protect` adds the policies of `protection`, and `protect: strict` those of `deletion` and `namespaces`.
 """

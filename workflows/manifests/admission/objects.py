@@ -142,6 +142,7 @@ def _gate_policy(site: Site, namespace: str) -> Manifest:
         deletes=gated_deletes,
         exempt=exempt_pools,
         holds_scale_downs=_holds_scale_downs(site, namespace),
+        core_user=site.cluster_api_user,
     )
     return _policy_manifest(policy_name(namespace), spec)
 

@@ -1,7 +1,7 @@
 """The specs of the gate's ValidatingAdmissionPolicy and its bindings.
 
 The policy rejects the write with which a controller begins to remove a machine, unless a permit allows that removal.
-Its rules are in `validations`.
+Its rules are in `validations`, and that for a MachineHealthCheck is in `health_checks`.
 
 All clusters of a namespace share one policy, but they can have different control-plane providers and exempt pools.
 The expressions for those are built here. They test `variables.cluster`, the name of the request's cluster.
@@ -16,11 +16,12 @@ from guards.parameters import Scope
 from guards.shared.admission import GATES_DELETE_MARKER
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, UPDATE_IN_PROGRESS, permit_name, policy_name
-from workflows.manifests.admission import validations
+from workflows.manifests.admission import health_checks, validations
 from workflows.manifests.metadata import Manifest
 
 PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
-
+CORE_ACCOUNT = "capi-manager"
+"""The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
 
 _MAX_LISTED_CLUSTERS = 20
 """With more clusters, a CEL condition that holds for most of them lists only the exceptions."""
@@ -60,13 +61,14 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     exempt: Sequence[str] = (),
     *,
     holds_scale_downs: bool = False,
+    core_user: str | None = None,
 ) -> Manifest:
     """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
     `control_planes` maps each cluster whose control plane is gated to the kinds that it may have. `exempt` lists
     the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `deletes` describes the providers
     that begin a removal by deleting the Machine. `holds_scale_downs` says whether `protect: strict` holds the
-    scale-downs of any pool.
+    scale-downs of any pool. `core_user` is the user name of Cluster API's core controller, if it is not the usual one.
 
     The selectors for the clusters and for the Namespace's opt-out label must be on the policy itself, not only on its
     bindings. If the RolloutPermit CRD is missing, the API server ignores the bindings' selectors and rejects everything
@@ -77,10 +79,11 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
         resource_rule("UPDATE", CAPI_GROUP, MACHINE.plural, MACHINE_SET.plural),
         resource_rule("CREATE", CAPI_GROUP, MACHINE_SET.plural),
         resource_rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
+        resource_rule("DELETE", CAPI_GROUP, MACHINE.plural),
     ]
     cel_variables = _build_variables(clusters, control_planes, exempt, holds_scale_downs=holds_scale_downs)
+    cel_variables |= health_checks.build_variables(core_controller_condition(core_user))
     if deletes:
-        resource_rules.append(resource_rule("DELETE", CAPI_GROUP, MACHINE.plural))
         cel_variables["remediating"] = validations.IS_BEING_REMEDIATED
         cel_variables["providerDeletes"] = _provider_delete_condition(deletes, clusters)
 
@@ -103,7 +106,9 @@ def _build_variables(
     holds_scale_downs: bool,
 ) -> dict[str, str]:
     """Return the policy's CEL variables by name, in the order in which they must be declared."""
-    cel_variables = validations.REQUEST | validations.CLOCK | validations.PERMISSION
+    cel_variables = (
+        {"exempt": _format_cel_list(exempt)} | validations.REQUEST | validations.CLOCK | validations.PERMISSION
+    )
     if control_planes:
         cel_variables["startsUpdate"] = _in_place_update_condition(control_planes, clusters)
     else:
@@ -116,7 +121,7 @@ def _build_variables(
         cel_variables["removesWorker"] = f"{removes_in_rollout}\n{validations.OR_SCALES_DOWN}"
 
     if exempt:
-        cel_variables["open"] += f"\n{_exempt_pools_clause(exempt)}"
+        cel_variables["open"] += f"\n{validations.OR_IS_EXEMPT}"
     return cel_variables
 
 
@@ -152,6 +157,11 @@ def _build_validations(
             explains_expiry=False,
         ),
         dict(validations.NO_LATE_RENEWAL),
+        {
+            "expression": health_checks.WORKER_KEEPS_ITS_DATA,
+            "message": health_checks.HELD_MESSAGE,
+            "reason": "Forbidden",
+        },
     ]
     if deletes:
         rules.append(permit_rule(validations.DELETE_NEEDS_PERMIT, "removing this control-plane machine", Scope.ALL))
@@ -201,6 +211,13 @@ def resource_rule(operation: str, group: str, *resources: str) -> Manifest:
     }
 
 
+def core_controller_condition(core_user: str | None) -> str:
+    """Return the CEL condition that a request comes from Cluster API's core controller."""
+    if core_user:
+        return f"request.userInfo.username == '{core_user}'"
+    return f"request.userInfo.username.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
+
+
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
     """Return the `capi-rollout submit` command that rejection messages and alerts suggest for a cluster."""
     return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
@@ -230,19 +247,6 @@ def _cluster_condition(names: Collection[str], clusters: Sequence[str]) -> str:
 def _format_cel_list(names: Iterable[str]) -> str:
     entries = ", ".join(f"'{name}'" for name in names)
     return f"[{entries}]"
-
-
-def _exempt_pools_clause(pools: Sequence[str]) -> str:
-    """Return the clause that is appended to the variable `open` to admit every removal in the exempt pools.
-
-    Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
-    """
-    pool_list = _format_cel_list(pools)
-    return f"""\
-// Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
-|| (request.kind.kind == 'Machine' ? ['control-plane']
-  : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
-  .exists(pool, (variables.cluster + '/' + pool) in {pool_list})"""
 
 
 def _in_place_update_condition(control_planes: Mapping[str, Sequence[str]], clusters: Sequence[str]) -> str:

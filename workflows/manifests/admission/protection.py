@@ -36,8 +36,6 @@ PROBE_MESSAGE = "capi-rollout protection probe"
 DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
-CORE_ACCOUNT = "capi-manager"
-"""The name of the ServiceAccount of Cluster API's core controller. Its namespace differs between distributions."""
 _TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
 _OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
 _CLEANUP_USERS = [
@@ -208,12 +206,8 @@ def policy_spec(
 
 def _teardown_condition(core_user: str | None) -> str:
     """Return the CEL condition that a request comes from a controller that cleans up after a deleted owner."""
-    user = "request.userInfo.username"
-    is_core = f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
-    if core_user:
-        is_core = f"{user} == '{core_user}'"
     comment = "// Cluster API and Kubernetes delete what a deleted owner leaves."
-    return f"{comment}\n{is_core}\n|| {user} in {_CLEANUP_USERS}"
+    return f"{comment}\n{policy.core_controller_condition(core_user)}\n|| request.userInfo.username in {_CLEANUP_USERS}"
 
 
 def scale_policy_spec(run_namespace: str, namespace: str, *, holds_scale_downs: bool = False) -> Manifest:

@@ -186,6 +186,13 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
 """The variables that find the permits and overrides that apply to the request's object."""
 
 
+OR_IS_EXEMPT = """\
+// Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
+|| (request.kind.kind == 'Machine' ? ['control-plane']
+  : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
+  .exists(pool, (variables.cluster + '/' + pool) in variables.exempt)"""
+"""The clause that is appended to the variable `open`. `exempt` lists CLUSTER/control-plane and CLUSTER/workers/NAME."""
+
 IS_SCALE_DOWN_HELD = f"""\
 // With protect: strict, a scale-down of this MachineDeployment needs a permit.
 [params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,

@@ -23,7 +23,14 @@ the message "... is open, and waits for ...".
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from guards.core.gate.machines.accounting import machines_pending_removal
+from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
+from guards.core.gate.machines.health_checks import (
+    are_workers_at_rest,
+    cluster_target,
+    deleting_targets,
+    holds_any_worker,
+    last_copy_workers,
+)
 from guards.core.gate.machines.removals import is_retried
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.machines.tracking import open_record, tracked_records
@@ -110,7 +117,22 @@ def current_records(poll: Poll) -> ReplacementRecords:
     records, closed = poll.memoize(_compute_records)
     if not poll.parameters.enforce:
         return records
-    return with_cluster_baseline(poll, with_passed_records(poll, records, closed))
+    records = with_cluster_baseline(poll, with_passed_records(poll, records, closed))
+    return replace(records, last_copy_names=last_copy_workers(poll), released_targets=deleting_targets(poll))
+
+
+def releases_without_a_run(poll: Poll) -> frozenset[str]:
+    """Return the releases to store while no run is active. A cluster that has recovered stays released.
+
+    Otherwise the records of a run that ended early would hold every MachineHealthCheck until the next rollout.
+    """
+    stored = gate_of(poll.snapshot).records
+    if not holds_any_worker(stored) or cluster_target(poll) in stored.released_targets:
+        return stored.released_targets
+    are_copies_back = all(record.awaits_only_workloads for record in open_replacements(poll))
+    if are_copies_back and are_workers_at_rest(poll):
+        return frozenset({cluster_target(poll)})
+    return deleting_targets(poll)
 
 
 def _compute_records(poll: Poll) -> tuple[ReplacementRecords, list[Replacement]]:

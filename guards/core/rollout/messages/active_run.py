@@ -14,6 +14,7 @@ from dataclasses import replace
 from guards.core.explain.certificates import describe_due_expiry, find_held_rotation, rotation_finding
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.gate_summary import hidden_workload_findings, outline_gate
+from guards.core.explain.held_workers import rejected_remediation_findings
 from guards.core.explain.overdue import remedies_for_wait
 from guards.core.explain.remedies import suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
@@ -139,7 +140,11 @@ def attention_messages(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[M
     yield from _overdue_messages(poll)
     yield from _stuck_deletion_messages(poll)
     yield from _certificate_messages(poll)
-    for finding in (*upcoming_storage_failures(poll), *urgent_spare_host_findings(poll)):
+    for finding in (
+        *upcoming_storage_failures(poll),
+        *urgent_spare_host_findings(poll),
+        *rejected_remediation_findings(poll),
+    ):
         yield urgent_message(poll, f"{finding.rule} {finding.key}", finding)
 
     if poll.blocking_pauses:

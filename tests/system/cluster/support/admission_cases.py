@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.support.admission.case import (
-    CHANGED,
     COMMUNITY,
     TOUCH,
     Case,
@@ -24,6 +23,7 @@ ACCOUNTS = {
     "kubeadm": "capi-kubeadm-control-plane-system:capi-kubeadm-control-plane-manager",
     **dict.fromkeys(("talos", COMMUNITY), "cacppt-system:default"),
 }
+CORE_ACCOUNT = "capi-system:capi-manager"
 EXEMPT = {"": {}, "workers": {"machineDeployments": ["workers"]}, "cp": {"controlPlane": True}}
 STRICT = {
     "a": {"protect": "strict", "soak": "30m", "workers": [{"name": "cloud", "soak": "0s"}]},
@@ -62,7 +62,7 @@ def _send(gate: Gate, case: Case, uid: str, version: str) -> Answer:
         case Status(fields):
             return gate.send("PATCH", gate.status_path, {"status": with_uid(fields, uid)}, dry_run="All")
         case Delete(by_provider):
-            user = f"system:serviceaccount:{ACCOUNTS[case.on.provider]}"
+            user = f"system:serviceaccount:{CORE_ACCOUNT if case.subject.is_worker else ACCOUNTS[case.on.provider]}"
             headers = {"Impersonate-User": user, "Impersonate-Group": "system:masters"} if by_provider else {}
             return gate.send("DELETE", gate.capi(target, version), {"dryRun": ["All"]}, header_params=headers)
         case Create():
@@ -76,7 +76,10 @@ def _send(gate: Gate, case: Case, uid: str, version: str) -> Answer:
 def _manifest(gate: Gate, subject: Subject) -> Object:
     head = {"ownerReferences": owned_by(*subject.owner), "annotations": subject.annotations}
     finalizers = {"finalizers": ["example.org/keep"]} if subject.deleting else {}
-    return gate.manifest(subject.kind, subject.name, subject.cluster, **head, **finalizers)
+    manifest = gate.manifest(subject.kind, subject.name, subject.cluster, **head, **finalizers)
+    if subject.is_worker:
+        manifest["metadata"]["labels"]["cluster.x-k8s.io/deployment-name"] = "workers"
+    return manifest
 
 
 def _existing(gate: Gate, subject: Subject) -> Object:
@@ -89,9 +92,12 @@ def _existing(gate: Gate, subject: Subject) -> Object:
     status: Object = dict(subject.counts)
     if "readyReplicas" in status:
         status["deprecated"] = {"v1beta1": {"readyReplicas": 3}}  # v1beta1 counts differently
-    if subject.conditions:
-        row = {"reason": "Test", "message": "", "lastTransitionTime": CHANGED}
-        status["conditions"] = [row | {"type": kind, "status": value} for kind, value in subject.conditions.items()]
+    created_at = gate.must("GET", path_of(body))["metadata"]["creationTimestamp"]
+    for kind, value in subject.conditions.items():
+        row = {"type": kind, "status": value, "reason": subject.reasons.get(kind, "Test"), "message": ""}
+        status.setdefault("conditions", []).append(row | {"lastTransitionTime": subject.changed_at(kind, created_at)})
+    if subject.node:
+        status |= {"nodeRef": {"name": "node"}, "phase": "Running", "lastUpdated": subject.node_found_at(created_at)}
     if status:
         gate.must("PATCH", f"{path_of(body)}/status", {"status": status})
     if subject.deleting:
