@@ -43,8 +43,8 @@ def policy(site: Site) -> dict[str, Any]:
     return dict(objects.build_gate_files(site)[objects.POLICY_FILE][0]["spec"])
 
 
-def operations(site: Site) -> set[str]:
-    return {each for rule in policy(site)["matchConstraints"]["resourceRules"] for each in rule["operations"]}
+def gates_provider_delete(site: Site) -> bool:
+    return any(variable["name"] == "providerDeletes" for variable in policy(site)["variables"])
 
 
 def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
@@ -91,11 +91,11 @@ def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_do
     assert told(site(TALOS, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
-def test_admission_policy_covers_delete_requests_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
-    assert operations(site(TALOS)) == {"CREATE", "UPDATE"}
-    assert operations(site(enforce=True, controlPlaneProvider="other")) == {"CREATE", "UPDATE"}
-    assert operations(site(TALOS, KUBEADM | {"enforce": False})) == {"CREATE", "UPDATE"}
-    assert operations(site(enforce=True, **KUBEADM)) == {"CREATE", "UPDATE", "DELETE"}
+def test_admission_policy_gates_a_providers_delete_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
+    assert not gates_provider_delete(site(TALOS))
+    assert not gates_provider_delete(site(enforce=True, controlPlaneProvider="other"))
+    assert not gates_provider_delete(site(TALOS, KUBEADM | {"enforce": False}))
+    assert gates_provider_delete(site(enforce=True, **KUBEADM))
 
 
 def test_without_a_provider_the_gate_roles_and_health_checks_cover_every_supported_one() -> None:
@@ -105,7 +105,7 @@ def test_without_a_provider_the_gate_roles_and_health_checks_cover_every_support
         "tcp-cleanup": "cacppt-system/default",
         "kcp-cleanup": "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
     }
-    assert "DELETE" in operations(unnamed)
+    assert gates_provider_delete(unnamed)
     assert "'TalosControlPlane,KubeadmControlPlane'" in json.dumps(policy(unnamed))  # for in-place updates
     for role in ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-backstop"):
         assert {"taloscontrolplanes", "kubeadmcontrolplanes"} <= provider_grants(unnamed)[role], role
