@@ -139,7 +139,7 @@ _register(plan, "Preview which machines would be replaced.", PLAN_EXAMPLES)
 _register(rehearse, "Simulate a rollout.", REHEARSE_EXAMPLES, cls=CommandWithFaultList)
 
 gate_app = typer.Typer(
-    help="Override the admission gate (enforce mode).",
+    help="Override the admission gate.",
     epilog=_with_exit_codes(gate.OPEN_EXAMPLES),
     no_args_is_help=True,
 )

@@ -3,7 +3,7 @@ accounts:
   means: The orchestrator's ServiceAccounts exist, and have the permissions that `export` gives them.
   do: Install again.
 admission-gate:
-  means: In enforce mode, the gate is installed, and rejects a test request. It needs Kubernetes 1.30 or newer on the management cluster.
+  means: The gate is installed, and rejects a test request. It needs Kubernetes 1.30 or newer on the management cluster.
   do: Run the printed command, or install again. **Until this passes, a change may replace machines without permits.**
 argo-defaults:
   means: No [setting of Argo's workflow controller](compatibility.md#argo-workflows) changes the result of a run, or deletes
@@ -32,7 +32,7 @@ clusters:
   means: Each Cluster in `rollout.yaml` exists, and has the kind of control plane that `controlPlaneProvider` names.
   do: Check that your context is the management cluster, and correct the cluster's entry.
 connection:
-  means: In enforce mode, runs have [access to each workload cluster](install.md#access-to-the-workload-cluster), with the permissions that
+  means: Runs have [access to each workload cluster](install.md#access-to-the-workload-cluster), with the permissions that
     your settings need.
   do: Run `capi-rollout connect`.
 context:
@@ -49,14 +49,14 @@ exempt:
   means: Each MachineDeployment that you list under `exempt` exists.
   do: Correct or remove the name.
 gate-leftovers:
-  means: No cluster in watch mode still has a ValidatingAdmissionPolicyBinding from enforce mode. It would hold rollouts that no run
+  means: No cluster in [watch mode](watch-mode.md) still has the binding of a gate. It would hold rollouts that no run
     permits.
   do: Delete the binding. **Any change that it holds then rolls out at once.**
 gate-overrides:
-  means: In enforce mode, no [override](stop-and-override.md#overrides) lets machines through the gate without a run.
+  means: No [override](stop-and-override.md#overrides) lets machines through the gate without a run.
   do: Run `capi-rollout gate close`.
 gate-provider:
-  means: In enforce mode, the gate can hold the control plane. Depending on the [provider](providers.md), that needs a recent release, or
+  means: The gate can hold the control plane. Depending on the [provider](providers.md), that needs a recent release, or
     the expected ServiceAccount and etcd hook.
   do: Correct `controlPlaneServiceAccount`. If the provider is too old, [upgrade it](migrating.md#upgrade-the-controllers). **Until then,
     the control plane may roll out without permits.**
@@ -85,9 +85,9 @@ namespaces:
   means: The namespaces that `rollout.yaml` names for the runs, the EventBus and the Clusters exist.
   do: Create the namespace, or correct its name.
 node-test:
-  means: In enforce mode, you have set [`preconditions.nodeTest`](install.md#the-node-test). If it is on, its DaemonSet exists, is current, and no
+  means: The DaemonSet of the [node test](install.md#the-node-test) exists, is current, and no
     test fails on the 20 newest Ready Nodes. A test that fails on a Node does not protect that Node's replacement.
-  do: Set the key to `true` and run `capi-rollout install`, or set it to `false` to end the warning. For a failed test, read the log of that Node's pod.
+  do: Run `capi-rollout connect`. For a failed test, read the log of that Node's pod.
 notify:
   means: Each cluster has a [receiver or Prometheus alerts](alerts.md). The Secrets of `notify` and `backstopPing` contain a URL.
   do: Set `notify`, or add the key `url` to the Secret.
@@ -96,8 +96,8 @@ pod-security:
     exported EventBus meet that level.
   do: Give the executor a security context, or set `restricted` on the EventBus.
 protect:
-  means: If you have set [`protect`](gitops.md#protect-pools), its policies are in effect, and still let Cluster API remove the pools of a
-    deleted Cluster. With `strict`, the Cluster is not marked as deletable, and no autoscaler or MachineHealthCheck acts on a pool whose
+  means: The policies of [`protect`](gitops.md#protect-pools) are in effect, and still let Cluster API remove the pools of a
+    deleted Cluster. The Cluster is not marked as deletable, and no autoscaler or MachineHealthCheck acts on a pool whose
     scale-downs need a permit.
   do: Follow the message. **While the policies are not in effect, deleting a pool deletes all its machines.**
 pull-secrets:
@@ -111,7 +111,7 @@ self-managed:
     the run's pods to one Node.
   do: Remove the tie that the message names. **A provider that is wiped with its Node cannot reinstall that host.**
 sync-period:
-  means: In enforce mode, Cluster API's core and kubeadm controllers run with `--sync-period=1m`, so that they use a permit within about a
+  means: Cluster API's core and kubeadm controllers run with `--sync-period=1m`, so that they use a permit within about a
     minute. `syncPeriod` states their period. This affects speed, and not safety.
   do: Install again, or set the flag where you manage the controllers.
 talos-providers:

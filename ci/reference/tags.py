@@ -32,7 +32,7 @@ def rule_reference() -> str:
     entries = _read_entries("tags.yaml", registered_tags())
     file_tags = registered_tags() - rules.RULES.keys()
     sections: dict[str, tuple[str, Iterable[str]]] = {
-        "gate": ("Enforce mode", rules.GATE_RULES),
+        "gate": ("Gate rules", rules.GATE_RULES),
         "preconditions": ("Preconditions", rules.PRECONDITION_RULES),
         "budget": ("Budget rules", rules.BUDGET_RULES),
         "preflight": ("Preflight rules", rules.REFUSAL_RULES),

@@ -1,7 +1,7 @@
 # The entry of each tag in docs/rules.md: what it means, and what to do. Links are relative to docs/.
 # A tag that both a run and `verify` print has one entry.
 
-# Enforce mode
+# Gate rules
 approval:
   means: The run is suspended until a person approves the new spec.
   do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`,
@@ -50,8 +50,8 @@ freed-host:
     `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
-    `verify` also reports an object of the gate that no kustomization applies.
-  do: Follow the message, or run `capi-rollout doctor`.
+    `verify` also reports a gate that git does not sync together with its pools.
+  do: Follow the message, or run `capi-rollout doctor`. With Argo CD, [commit the gate's Applications](install.md#with-argo-cd).
     **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
 heartbeat:
   means: Cluster API reports a Node as Ready, but the Node's Lease is stale, missing or unreadable.
@@ -133,7 +133,7 @@ soak:
 suspended:
   means: Somebody has suspended the Workflow in Argo.
   do: Resume it with the command that `capi-rollout explain` prints, or end the run with `capi-rollout stop`. **Argo's own *Resume* also
-    grants a pending approval. In watch mode, a suspension does not stop the rollout.**
+    grants a pending approval.**
 unknown:
   means: The state of a machine or pool is stale or unreadable, or the workload cluster is unreachable. `status` and `explain` also use this
     tag for preconditions whose results they do not have.
@@ -216,7 +216,8 @@ storage-setup:
 talos-config:
   means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`
     reports these problems as [talos-patch](#talos-patch) and [talos-version](#talos-version).
-  do: Correct the [patch](configuration.md#talos-patches) or the version in git. To skip only the comparison of versions, waive
+  do: Correct the [patch](configuration.md#talos-patches) or the version in git. If talosctl is older than the pool's
+    `talosVersion`, set the tag that the message names. To skip only the comparison of versions, waive
     `talos-config/POOL/version`. **If you waive a real error, the old machine is wiped, and its successor does not start.**
 unguarded-volume:
   means: Neither `storage` nor `volumes` accounts for a bound or retained volume, or a storage system, so the run waits before the first
@@ -284,8 +285,7 @@ health-check:
     warns. Your own health checks have the tag [check](#check).
   do: Set its startup timeout to `0`, or to at least `stuckAfter`. Its other timeouts must outlast an in-place update.
 hold:
-  means: The Cluster has the annotation `capi-rollout/hold`, so new runs are refused. In enforce mode, an active run ends after the current
-    machine. **In watch mode, the annotation does not stop Cluster API.**
+  means: The Cluster has the annotation `capi-rollout/hold`, so new runs are refused. An active run ends after the current machine.
   do: Remove the annotation once the reason in its value no longer applies.
 identity:
   means: An object that the run follows was deleted or recreated.
@@ -301,8 +301,8 @@ stopped:
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:
-  means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or it is up to date
-    and no earlier run is recorded, as after an upgrade or a move.
+  means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or since
+    the [gate or the backstop was installed](design/decisions.md#the-baseline). Or it is up to date and no earlier run is recorded, as after a move.
   do: See what is held with `capi-rollout plan`. If you want that rollout, start it with `capi-rollout submit`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
@@ -312,7 +312,7 @@ max-unavailable:
   means: A MachineDeployment's `maxUnavailable` does not come to exactly one machine.
   do: Set `maxUnavailable` to `1` in git. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.**
 parallel-deployments:
-  means: In watch mode, more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
+  means: In [watch mode](watch-mode.md), more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
     removes or renames a pool.
   do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines at once.** First scale
     it down one machine at a time, and let your storage rebuild after each.
@@ -325,14 +325,14 @@ provider:
   do: Correct the named key in `rollout.yaml` and run `capi-rollout install`, or upgrade the provider if the message says so.
     **Until then the gate may not hold the control plane**, so pause it if it is rolling.
 replicas:
-  means: In watch mode, the `replicas` of a rolling pool changed during the run.
+  means: In [watch mode](watch-mode.md), the `replicas` of a rolling pool changed during the run.
   do: Wait until the pool has the new number of machines.
 shared-budget:
-  means: In watch mode, the control plane and the workers are both outdated, but share one budget.
+  means: In [watch mode](watch-mode.md), the control plane and the workers are both outdated, but share one budget.
   do: Change them in separate commits. Or pass `--budget-scope scope`, **which accepts that a control-plane machine and a worker are down
     together**.
 strategy:
-  means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only workers in enforce mode may use `OnDelete`.
+  means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only gated workers may use `OnDelete`.
   do: Use `RollingUpdate` without a surge. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.** You can
     instead exempt the pool, **which then rolls out without any checks**.
 stuck-after:
@@ -407,7 +407,7 @@ update-failed:
   do: Read the error in the log of Cluster API's core controller, and fix its cause. If the spec is wrong, correct it and delete the
     Machine. **First check that its data exists elsewhere and, in a control plane, that all other etcd members are healthy and a majority.**
 window:
-  means: No maintenance window is open, or too little of it is left. In watch mode, the rollout goes on regardless.
+  means: No maintenance window is open, or too little of it is left.
   do: Wait for the next window. Lengthen it if your hooks or the controller's back-off would use it up.
 
 # Blocked remediation
@@ -444,7 +444,7 @@ R-infrastructure:
   do: Check the server's power and BMC.
 R-ladder:
   means: No allowed action is left to try. The run fails.
-  do: Repair the machine, and submit a run.
+  do: Repair the machine, and submit a run. A run deletes the Machine only with [`reboot-delete`](providers.md#remediation).
 R-maintenance:
   means: The machine's certificate has an unknown CA. It is unconfigured, or belongs to another cluster.
   do: Check its console.
@@ -560,8 +560,8 @@ reference:
   do: Add the object, or correct the name. If you manage it elsewhere, check that it exists. Replace `serverRef` with [a
     ServerClass](hosts.md#templates-with-serverref). Keep a template with `nodeReuse` until its machines are replaced.
 safeguard:
-  means: The commit removes a key such as `protect` or `storage` from `rollout.yaml`.
-  do: Restore the key. If you mean to **give up that protection**, set it to `false` or `[]`.
+  means: The commit removes `storage` or `checks` from `rollout.yaml`.
+  do: Restore the key. If you mean to **give up that protection**, set it to `[]`.
 secret-build:
   means: An encrypted Secret would not reach the cluster, or would arrive still encrypted.
   do: With Argo CD, list it in a ksops generator, and enable plugins. With Flux, list it in `resources`, and set `decryption`.

@@ -99,7 +99,7 @@ class Drill:
 
         summary = f"read {snapshot.cluster.namespace}/{snapshot.cluster.name} with {len(snapshot.machines)} machines"
         if self.parameters.enforce:
-            return DrillRow("cluster", "good", f"{summary}; enforce mode")
+            return DrillRow("cluster", "good", f"{summary}; gated")
         return DrillRow("cluster", "good", f"{summary}; watch mode, which has no preconditions, checks or hooks")
 
     def _precondition_rows(self, snapshot: Snapshot) -> Iterator[DrillRow]:

@@ -27,7 +27,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     restart the `control-plane` or `workers` step.
     """
     if not grants_permits(parameters):
-        return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
+        return Result(Exit.USAGE, "wait runs only in the Workflow of a gated cluster")
 
     log_step_header(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)

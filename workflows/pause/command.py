@@ -29,7 +29,7 @@ PoolsOption = Annotated[
 def brake(which: ClusterOptions, yes: YesOption = False) -> None:
     """Pause every pool that is rolling out, and its MachineSets, using your credentials. Resume with `release`.
 
-    In enforce mode use `stop --after-machine` instead: a pause also blocks the successor of a machine that is gone.
+    For a gated pool, prefer `stop --after-machine`: a pause also blocks the successor of a machine that is gone.
     """
     from workflows.pause.brake import brake_rollout
 
@@ -44,7 +44,7 @@ def brake(which: ClusterOptions, yes: YesOption = False) -> None:
 def release(which: ClusterOptions, yes: YesOption = False, pool: PoolsOption = None) -> None:
     """Resume the pools that the `brake` command paused, but no others.
 
-    In enforce mode, removing a machine still needs a permit.
+    Removing a machine of a gated pool still needs a permit.
     """
     from workflows.pause.release import release_pools
 

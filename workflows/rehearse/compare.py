@@ -59,7 +59,7 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
     yield ""
 
-    yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
+    yield _format_row("", ("WITHOUT THE GATE", "WITH THE GATE"))
     yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for slot_index, slot in enumerate(watch.frames[0].slots):
         bars = [_downtime_bar(side.frames, slot_index, column_seconds) for side in sides]

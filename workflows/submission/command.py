@@ -95,9 +95,8 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
 ) -> None:
     """Start a run. It queues behind other runs for the same cluster.
 
-    In enforce mode the run lets a blocked rollout proceed one machine at a time. A commit that changes only workers
-    stays blocked until you run this command. In watch mode the run monitors a rollout that Cluster API has already
-    started.
+    The run lets a held rollout proceed one machine at a time. A commit that changes only workers stays held until you
+    run this command.
 
     If more machines are down than the budget allows, a run is refused. Use --repair then: that run removes only
     unavailable machines. While several that may hold data are down, it removes only those that you name with --machine.

@@ -52,7 +52,7 @@ def test_cluster_without_a_pending_change_passes_and_a_missing_receiver_is_not_t
         {"cluster": "good", "notification": "unknown"},
         {},
     )
-    assert rows["cluster"].seen == "read default/homelab with 5 machines; enforce mode"
+    assert rows["cluster"].seen == "read default/homelab with 5 machines; gated"
 
 
 @pytest.mark.parametrize(("enforce", "result"), [("false", "good"), ("true", "bad")])

@@ -13,11 +13,14 @@ import pytest
 import yaml
 
 from tests.meta.docs.test_docs import MANUAL
-from tests.support.export.examples import commands
+from tests.support.export.examples import blocks, commands
+from workflows import Site
+from workflows.safeguards import describe_disabled_safeguards
 
 ROOT = Path(__file__).parents[3]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
+SHORTEST_FILE, ADDITION = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
 NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "PLATFORMS=", "docker", "mkdir")
 
 
@@ -37,15 +40,27 @@ def test_readme_begins_with_the_demo_and_test_commands() -> None:
 
 @pytest.mark.thorough
 def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (addition,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
     monkeypatch.chdir(tmp_path)
-    config = yaml.safe_load((ROOT / "rollout.yaml").read_text() + addition)
+    config = yaml.safe_load((ROOT / "rollout.yaml").read_text() + ADDITION)
     config["clusters"][0]["trigger"] = False
     Path("rollout.yaml").write_text(yaml.safe_dump(config))
     Path("readme.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", README, re.DOTALL)))
     names = runpy.run_path("readme.py")
     assert "capi-rollout-submitter" in names["workflow"].to_yaml()
     names["test_a_broken_daemon_set_costs_one_machine"]()
+
+
+def test_first_config_of_the_readme_is_complete_and_has_no_safeguard_off() -> None:
+    config = yaml.safe_load(SHORTEST_FILE)
+    assert config.keys() == {"image", "clusters"}
+    assert list(describe_disabled_safeguards(Site.model_validate(config))) == []
+
+
+def test_safeguards_page_has_the_opt_out_of_every_precondition() -> None:
+    page = (ROOT / "docs/safeguards.md").read_text(encoding="utf-8")
+    keys = Site.model_json_schema()["$defs"]["Preconditions"]["properties"].keys() - {"waive"}
+    assert set(re.findall(r"(?m)^\| `preconditions\.(\w+)` ", page)) == keys
+    assert blocks("safeguards.md", "Safeguards", "yaml") == [SHORTEST_FILE]
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:

@@ -22,7 +22,7 @@ def test_example_of_the_manual_passes(tmp_path: Path, monkeypatch: pytest.Monkey
     page = (REPOSITORY / "docs/hooks.md").read_text(encoding="utf-8")
     blocks = re.findall(r"```(?:yaml|python)\n(.*?)```", page, re.DOTALL)
     (tmp_path / "rollout.yaml").write_text(
-        (REPOSITORY / "rollout.yaml").read_text() + blocks[0].removeprefix("enforce: true\n")
+        (REPOSITORY / "rollout.yaml").read_text() + blocks[0]
     )
     (tmp_path / "hooks.py").write_text(blocks[1])
     monkeypatch.chdir(tmp_path)

@@ -45,7 +45,7 @@ def for_enforced_clusters(*checks: ClusterCheck) -> Callable[[DoctorFacts], Iter
 
     def check_each_cluster(facts: DoctorFacts) -> Iterator[ResultRow]:
         if not facts.site.enforced:
-            yield good("not needed: no cluster is in enforce mode")
+            yield good("not needed: no cluster has a gate")
         for cluster in facts.site.enforced:
             for check in checks:
                 try:
@@ -66,7 +66,7 @@ def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     try:
         missing = [f"{kind} {name}" for kind, name in names.items() if facts.get(kind, ALL_NAMESPACES, name) is None]
     except NotServed:
-        yield failure_row(f"{POLICY} v1 is not served: enforce mode needs Kubernetes 1.30 or newer", "kubectl version")
+        yield failure_row(f"{POLICY} v1 is not served: the gate needs Kubernetes 1.30 or newer", "kubectl version")
     else:
         for subject in missing:
             yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)

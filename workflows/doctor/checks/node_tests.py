@@ -21,7 +21,7 @@ _LIST_PODS = f"in the workload cluster: kubectl -n {NAMESPACE} get pods -o wide"
 def check_node_tests(facts: DoctorFacts) -> Iterator[ResultRow]:
     site = facts.site
     if not site.enforced:
-        yield good("not needed: no cluster is in enforce mode")
+        yield good("not needed: no cluster has a gate")
     elif not site.preconditions.node_test:
         yield good("not enabled: preconditions.nodeTest is false")
 

@@ -27,7 +27,7 @@ from workflows.gitops.tree import ObjectChange, Tree
 
 _SEPARATE_CLASSES_HINT = "give each pool a class of its own in the ClusterClass first"
 _SEPARATE_PATCHES_HINT = (
-    "give each pool a patch or a value of its own first, or use enforce mode, which takes them in turn"
+    "give each pool a patch or a value of its own first, or remove enforce: false, so that they take turns"
 )
 
 _CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"

@@ -142,7 +142,7 @@ def _generic_hint(site: Site, scope: Scope) -> str:
     """Return a Lua expression that builds the hint for any cluster."""
     # `" .. EXPRESSION .. "` inserts a value into a Lua string.
     hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
-    return f'cluster and "If this cluster is in enforce mode: {hint}"'
+    return f'cluster and "If this cluster has a gate: {hint}"'
 
 
 def _hints_table(site: Site, scope: Scope) -> str:

@@ -8,7 +8,7 @@ from guards.shared.argo.trials import TRIALS_TEMPLATE, TRY_TEMPLATE
 from workflows.manifests.metadata import Manifest
 
 _SCOPE_COMMENTS = {
-    "{}": "Watches the {} and fails if too many are down. In enforce mode, permits each removal.",
+    "{}": "Watches the {}, permits each removal at the gate, and fails if too many are down.",
     "roll-{}": "Replaces the {}. After a wait, such as for an approval, it starts again with preflight.",
     "supervise-{}": "Supervises the {}, and in parallel runs their rounds. Fails if `supervise` does.",
     "queue-{}": "Takes a slot of maxConcurrentClusters, repeats preflight, supervises the {} and runs their rounds.",

@@ -269,4 +269,4 @@ def test_advice_on_pools_that_share_a_patch_names_no_cluster_class(tmp_path):
     found = dict(said(compare(tmp_path, files("v1.34.2"), files("v1.34.3")), Level.ERROR))
     text = found["parallel-deployments"]
     assert "ClusterClass" not in text
-    assert "enforce mode" in text
+    assert "remove enforce: false" in text
