@@ -222,9 +222,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="admission-gate",
-        requirement=(
-            "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"
-        ),
+        requirement=("Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=gate.for_enforced_clusters(
             gate.check_policy, gate.check_namespace_label, gate.check_template_mode, gate.check_probe
@@ -233,7 +231,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="gate-provider",
-        requirement="enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
+        requirement="the gate holds the provider's release, or its ServiceAccount and hook",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=_check_gate_provider,
         is_prerequisite=True,
@@ -242,7 +240,7 @@ CHECKS = (
         name="protect",
         requirement=(
             "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
-            "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool"
+            "no autoscaler or MachineHealthCheck acts on a held pool"
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=protection.check_protection,
@@ -251,7 +249,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="gate-overrides",
-        requirement="enforce mode: no override is open",
+        requirement="no override is open",
         inspect_command=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
         evaluate=gate.for_enforced_clusters(gate.check_overrides),
     ),
@@ -264,10 +262,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="sync-period",
-        requirement=(
-            "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and"
-            " syncPeriod matches"
-        ),
+        requirement=("recommended: the core and kubeadm controllers run with --sync-period=1m, and syncPeriod matches"),
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=sync_period.check_sync_periods,
     ),
@@ -322,7 +317,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="connection",
-        requirement="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
+        requirement="each cluster is connected, and its accounts have the rights that rollout.yaml needs",
         inspect_command="kubectl get secrets -A -l capi-rollout/kubeconfigs",
         evaluate=credentials.check_accounts,
     ),
@@ -334,7 +329,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="node-test",
-        requirement="enforce mode, recommended: preconditions.nodeTest is set, and its DaemonSet is current and passes",
+        requirement="the node test's DaemonSet is current and passes",
         inspect_command="kubectl -n capi-rollout-node-test get pods -o wide",
         evaluate=node_tests.check_node_tests,
     ),

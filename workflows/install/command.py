@@ -66,7 +66,8 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         Path, typer.Option(metavar="FILE", help="Config file; created if it does not exist.")
     ] = DEFAULT_SITE_FILE,
     cluster: Annotated[
-        str | None, typer.Option(metavar="[NAMESPACE/]NAME", help="If the config file is created, list only this Cluster.")
+        str | None,
+        typer.Option(metavar="[NAMESPACE/]NAME", help="If the config file is created, list only this Cluster."),
     ] = None,
     image: StepImageOption = None,
     image_pull_secret: PullSecretsOption = None,

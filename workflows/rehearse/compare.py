@@ -85,10 +85,11 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
         yield _format_row("Fewest copies of the data", copy_counts)
 
     yield _format_row("Workflow", [_format_result(side.rehearsal) for side in sides])
-    for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
+    for mode, side in zip(("Without", "With"), sides, strict=True):
         if side.rehearsal.exit:
             yield ""
-            yield from wrap(f"{mode} mode failed: {side.rehearsal.reason}", MAX_WIDTH, subsequent_indent="  ")
+            text = f"{mode} the gate, the run failed: {side.rehearsal.reason}"
+            yield from wrap(text, MAX_WIDTH, subsequent_indent="  ")
     yield ""
     yield f"Full log: {program.invoked_name()} rehearse {enforce.rehearsal.arguments_with_seed} --log"
 

@@ -66,8 +66,7 @@ class SiteKeys(ConfigSection):
     Set it only if that controller does not run as a ServiceAccount named `capi-manager`.
     """
     soak: Soak | None = None
-    """Time to wait after each new machine becomes available before the rollout
-    continues, such as `10m`.
+    """Time to wait after each new machine becomes available before the rollout continues, such as `10m`.
     """
     approval: Approval | None = None
     """The points at which a run waits until a person approves."""

@@ -21,9 +21,7 @@ ECHO = "@script()\ndef hook(**values):\n    print('noise')\n    return values"
 def test_example_of_the_manual_passes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     page = (REPOSITORY / "docs/hooks.md").read_text(encoding="utf-8")
     blocks = re.findall(r"```(?:yaml|python)\n(.*?)```", page, re.DOTALL)
-    (tmp_path / "rollout.yaml").write_text(
-        (REPOSITORY / "rollout.yaml").read_text() + blocks[0]
-    )
+    (tmp_path / "rollout.yaml").write_text((REPOSITORY / "rollout.yaml").read_text() + blocks[0])
     (tmp_path / "hooks.py").write_text(blocks[1])
     monkeypatch.chdir(tmp_path)
     names: dict[str, Any] = {}

@@ -217,8 +217,8 @@ def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_wat
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0
     assert "control plane 3 of 3 1 of 3" in " ".join(result.stdout.split())
-    assert "[G" in result.stdout.partition("Watch mode failed: ")[2]
-    assert "Enforce mode failed" not in result.stdout
+    assert "[G" in result.stdout.partition("Without the gate, the run failed: ")[2]
+    assert "With the gate, the run failed" not in result.stdout
     assert max(map(len, result.stdout.splitlines())) <= 100
 
 

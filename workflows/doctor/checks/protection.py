@@ -133,7 +133,7 @@ def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRo
             continue
         if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
             subject = describe_object(pool)
-            message = f"{subject} is autoscaled, but protect: strict holds each scale-down until a run permits it"
+            message = f"{subject} is autoscaled, but `protect` holds each scale-down until a run permits it"
             yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
 
         for health_check in _health_checks_selecting(pool, machines, health_checks):

@@ -224,7 +224,7 @@ def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduct
         yield Insight(
             level=Level.ERROR,
             rule=RULE,
-            what=f"{cluster} has protect: strict, so deleting the Cluster will be rejected",
+            what=f"{cluster} is protected, so deleting the Cluster will be rejected",
             impact="The machines stay. To allow it, which wipes them all at once:",
             commands=(deletion.allow_deletion_command(namespace, cluster),),
         )
@@ -255,7 +255,7 @@ def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> Insi
     return Insight(
         level=Level.INFO,
         rule=RULE,
-        what=f"{cluster} has protect: strict, so the scale-down of {reduction.name} is held until a run permits it",
+        what=f"{cluster} is protected, so the scale-down of {reduction.name} is held until a run permits it",
         impact="A change of workers alone triggers no run: submit one after the sync.",
         commands=(f"{cli_hint('submit', cluster, namespace)} --scope workers --watch",),
     )
