@@ -173,20 +173,20 @@ def _compare_with_commit(
         commit = Commit(repository, since)
         if not commit.changed_file_names and not commit.repository.list_untracked_files():
             return _Comparison(since, is_unchanged=True)
-        findings += _change_findings(tree, commit, exclude_patterns, replace(options, base_revision=since))
+        findings += _change_findings(tree, commit, exclude_patterns, options, since)
     except CommitUnavailable as error:
         return _Comparison(since, tuple(findings), error=str(error), fetch_command=error.fetch_command)
     return _Comparison(since, tuple(findings))
 
 
 def _change_findings(
-    tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions
+    tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions, since: str
 ) -> Iterator[VerifyFinding]:
     """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
     files = FilteredFiles(commit, tree.folder, exclude_patterns)
     document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
     base_tree = _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
-    rules = [partial(rule, before=base_tree, since=options.base_revision) for rule in CHANGE_RULES]
+    rules = [partial(rule, before=base_tree, since=since) for rule in CHANGE_RULES]
     return _run_rules(tree, rules)
 
 
