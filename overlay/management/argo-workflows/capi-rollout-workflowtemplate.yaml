@@ -322,7 +322,7 @@ spec:
         arguments: {parameters: [{name: id, value: control-plane}, {name: scope, value: control-plane}]}
     outputs: {parameters: [{name: decision, valueFrom: {default: "", expression: "'roll'"}}]}
     failFast: false
-  # Watches the control-plane machines and fails if too many are down. In enforce mode, permits each removal.
+  # Watches the control-plane machines, permits each removal at the gate, and fails if too many are down.
   - name: control-plane
     annotations: {workflows.argoproj.io/display-name: control-plane}
     inputs: *preflight-inputs
@@ -559,7 +559,7 @@ spec:
         arguments: {parameters: [{name: id, value: workers}, {name: scope, value: workers}]}
     outputs: {parameters: [{name: decision, valueFrom: {default: "", expression: "'roll'"}}]}
     failFast: false
-  # Watches the workers and fails if too many are down. In enforce mode, permits each removal.
+  # Watches the workers, permits each removal at the gate, and fails if too many are down.
   - name: workers
     annotations: {workflows.argoproj.io/display-name: workers}
     inputs: *preflight-inputs
