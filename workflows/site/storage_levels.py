@@ -141,7 +141,7 @@ def require_valid_volumes(site: SiteKeys) -> None:
         check_names = [check.name for check in (*site.checks, *cluster.checks)]
         for declaration in volume_declarations(site, cluster):
             if not site.preconditions.local_volumes:
-                raise ValueError("volumes: runs read no volumes without preconditions.allVolumes: true; add that key")
+                raise ValueError("volumes: runs read no volumes with preconditions.localVolumes: false; remove one key")
             if declaration.check and declaration.check not in check_names:
                 typo_hint = did_you_mean(declaration.check, check_names)
                 advice = typo_hint or "; add it there, or move it there from its pool"

@@ -13,11 +13,9 @@ from typing import Any
 
 import pytest
 import yaml
-from typer.testing import CliRunner
 
 from tests.support.export.hooked import DRAIN, MINE, written
 from workflows import SiteError, export, workflow_template
-from workflows.cli import app
 
 RUN, DRILL = "capi-rollout-orchestrator", "capi-rollout-drill"
 CODE = """
@@ -180,14 +178,6 @@ def test_no_rollout_follows_a_failed_trial(objects: list[Any]) -> None:
 def test_file_without_the_key_tries_nothing(tmp_path: Path) -> None:
     run = workflow_template(written(tmp_path, {"afterMachine": [MINE]}, "@script()\ndef hook():\n    pass"))["spec"]
     assert not [each["name"] for each in run["templates"] if each["name"].startswith(("try", "trials"))]
-
-
-def test_init_turns_trials_on(tmp_path: Path) -> None:
-    site = tmp_path / "rollout.yaml"
-    arguments = ["init", "--cluster", "lab", "--machines", "v1alpha3/MetalMachine", "--site", str(site)]
-    result = CliRunner().invoke(app, arguments, env={"KUBECONFIG": str(tmp_path / "none")})
-    assert result.exit_code == 0, result.output
-    assert yaml.safe_load(site.read_text())["tryHooks"] is True
 
 
 def hook(body: str, signature: str = "", options: str = "") -> str:

@@ -42,10 +42,12 @@ def test_kubeconfig_secret_for_disruption_budgets_is_mounted_in_preflight_and_th
     assert "preflight" not in steps_with(site, "token")
 
 
-@pytest.mark.parametrize(("switch", "long_form"), [(True, {"secret": "capi-rollout-kubeconfigs"}), (False, None)])
-def test_disruption_budgets_can_be_switched_on_and_off_like_the_other_preconditions(tmp_path, switch, long_form):
+@pytest.mark.parametrize(("switch", "long_form"), [(True, {"secret": "capi-rollout-kubeconfigs"}), (None, True)])
+def test_disruption_budgets_are_on_unless_the_file_says_false(tmp_path, switch, long_form):
     expected = loaded(tmp_path, disruptionBudgets=long_form).preconditions
     assert loaded(tmp_path, disruptionBudgets=switch).preconditions == expected
+    assert expected.disruption_budgets
+    assert not loaded(tmp_path, disruptionBudgets=False).preconditions.disruption_budgets
 
 
 def test_config_fails_to_load_if_the_disruption_budget_precondition_uses_the_admin_kubeconfig(tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ from guards.flags import read_parameters
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode_checks
 from guards.shared.site_values import read_site_values
 from tests.support.export.fleets import fleet
+from tests.support.site import without_safeguards
 from workflows import template
 from workflows.exporter.overlay import OVERLAY_ROOT, TEMPLATE_FILE, render_overlay
 from workflows.manifests import settings
@@ -45,7 +46,7 @@ def site_with(*clusters: dict[str, Any], query: str = "up", **keys: Any) -> Site
     listed = [{"name": f"c{n}", "infrastructure": METAL} | each for n, each in enumerate(clusters)]
     checks = [{"name": "up", "prometheus": {"url": "https://prometheus", "query": query}}]
     document = {"image": {"tag": "1"}, "enforce": True, "soak": "10m", "windows": ["22:00 6h"], "checks": checks}
-    return Site.model_validate(document | {"clusters": listed} | keys)
+    return Site.model_validate(without_safeguards(document | {"clusters": listed} | keys))
 
 
 def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:

@@ -33,7 +33,11 @@ def test_no_rbac_permission_is_exported_for_a_precondition_that_is_not_evaluated
 def test_references_precondition_adds_only_the_rbac_verb_list_on_templates(tmp_path):
     new = granted(tmp_path, only_line(references=True)) - granted(tmp_path, NONE)
     assert {verb for _, rule in new for verb in rule.verbs} == {"list"}
-    assert {each for _, rule in new for each in rule.resources} == {"devmachinetemplates", "talosconfigtemplates"}
+    assert {each for _, rule in new for each in rule.resources} == {
+        "devmachinetemplates",
+        "talosconfigtemplates",
+        "kubeadmconfigtemplates",
+    }
 
 
 def test_run_receives_enabled_preconditions_and_both_global_and_per_cluster_waivers(tmp_path):

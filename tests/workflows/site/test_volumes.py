@@ -53,7 +53,7 @@ def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones
         ({"volumes": [GUARDED]}, "check copies"),
         ({"volumes": [GUARDED], "clusters": [cluster(checks=CHECKS), cluster() | {"name": "lab"}]}, "cluster lab"),
         ({"volumes": [GUARDED], "clusters": [cluster(workers=[{"name": "w", "checks": CHECKS}])]}, "from its pool"),
-        ({"volumes": [NFS], "preconditions": {"allVolumes": False}}, "allVolumes"),
+        ({"volumes": [NFS], "preconditions": {"localVolumes": False}}, "localVolumes: false"),
         ({"clusters": [cluster(enforce=False, volumes=[NFS])]}, "enforce: false"),
         ({"preconditions": {"allVolumes": True, "localVolumes": False}}, "contradicts"),
     ],

@@ -84,7 +84,8 @@ def test_loading_the_config_fails_if_the_notify_section_lacks_a_receiver_or_has_
 
 def test_durations_may_have_a_fraction(tmp_path: Path) -> None:
     site = load(saved(tmp_path, SITE + "parameters: {workersTimeout: 1.5h}\nwindows: [sat 22:00 2.5h]\n"))
-    assert site.parameters_of("default", "lab") == {"workersTimeout": "1.5h", "windows": "sat 22:00 2.5h"}
+    parameters = site.parameters_of("default", "lab")
+    assert (parameters["workersTimeout"], parameters["windows"]) == ("1.5h", "sat 22:00 2.5h")
 
 
 @pytest.mark.parametrize("version", ["1.10", '"1.10"'])

@@ -29,31 +29,25 @@ def site(folder: Path, *clusters: dict[str, Any], **keys: Any) -> Site:
     return load(folder / "rollout.yaml")
 
 
-@pytest.mark.parametrize(
-    ("entry", "keys", "problem"),
-    [
-        ({}, {"protect": True}, "protect.*needs enforce: true for at least one cluster"),
-        ({"protect": True, "enforce": False}, {"enforce": True}, "protect.*needs enforce: true for cluster homelab"),
-        ({}, {"enforce": True, "clusterApiUser": "a' || true"}, "clusterApiUser.*a Kubernetes user name"),
-    ],
-)
-def test_config_with_invalid_pool_protection_settings_fails_to_load(
-    tmp_path: Path, entry: dict[str, Any], keys: dict[str, Any], problem: str
-) -> None:
-    with pytest.raises(SiteError, match=problem):
-        site(tmp_path, entry, **keys)
+def test_config_with_an_invalid_user_fails_to_load(tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match=r"clusterApiUser.*a Kubernetes user name"):
+        site(tmp_path, clusterApiUser="a' || true")
 
 
 def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have_it_enabled(tmp_path: Path) -> None:
     clusters = {}, {"name": "off", "protect": False}, {"name": "watched", "enforce": False}
     keys = {"enforce": True, "parameters": {"maxConcurrentUnavailable": "2"}}
-    plain, protected = (build_gate_files(site(tmp_path, *clusters, **keys, **more)) for more in ({}, {"protect": True}))
+    plain, protected = (
+        build_gate_files(site(tmp_path, *clusters, **keys, **more)) for more in ({"protect": False}, {})
+    )
     assert not re.search("capi-rollout.protect", json.dumps(plain))
     assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if each not in plain[POLICY_FILE]] == [
         "capi-rollout-protect.default",
         "capi-rollout-protect-scale.default",
+        "capi-rollout-protect-cluster.default",
         "capi-rollout-protect.default.homelab",
         "capi-rollout-protect-scale.default",
+        "capi-rollout-protect-cluster.default",
     ]
     assert [each["metadata"]["labels"].get("capi-rollout/protect") for each in protected[PERMITS_FILE]] == ["2", None]
 

@@ -28,7 +28,7 @@ from workflows.plan.document import of_files
 from workflows.site import SiteError
 from workflows.site.sections.hooks import Hooks
 
-STRICT = {"enforce": True, "protect": "strict"}
+STRICT = {"preconditions": {"localVolumes": False}}  # which would hold every pool
 CHECK = [{"name": "ceph", "prometheus": {"url": "http://prometheus.invalid", "query": "ceph_health_status == 0"}}]
 HOOK = [{"name": "drain", "templateRef": {"name": "storage", "template": "drain"}}]
 TWO = {"parameters": {"maxConcurrentUnavailable": "2"}}
@@ -36,13 +36,12 @@ TWO = {"parameters": {"maxConcurrentUnavailable": "2"}}
 
 @pytest.mark.parametrize("value", ["Strict", "true", "on", "", 1, ["strict"]])
 def test_other_values_of_protect_get_one_error_that_lists_the_valid_ones(tmp_path: Path, value: object) -> None:
-    with pytest.raises(SiteError, match=r"(?s)1 error\n.*protect.*expected true, false or strict"):
+    with pytest.raises(SiteError, match=r"(?s)1 error\n.*protect.*expected strict or false"):
         site(tmp_path, enforce=True, protect=value)
 
 
-def test_strict_needs_enforce_mode(tmp_path: Path) -> None:
-    with pytest.raises(SiteError, match=r"protect.*needs enforce: true"):
-        site(tmp_path, protect="strict")
+def test_watch_mode_exports_no_protection(tmp_path: Path) -> None:
+    assert not build_gate_files(site(tmp_path, enforce=False, protect="strict"))
 
 
 @pytest.mark.parametrize(
@@ -50,7 +49,7 @@ def test_strict_needs_enforce_mode(tmp_path: Path) -> None:
     [
         ({}, None, "2"),
         ({"soak": "30m"}, "*", "2"),
-        ({"soak": "30m", "protect": True}, None, None),
+        ({"soak": "30m", "protect": False}, None, None),
         ({"soak": "30m", "workers": [{"name": "a", "soak": "0s"}, {"name": "b"}]}, "*,!a", "2"),
         ({"checks": CHECK, "exempt": {"machineDeployments": ["cloud"]}}, "*,!cloud", "2"),
         ({"workers": [{"name": "a", "checks": CHECK}, {"name": "b"}, {"name": "c", "soak": "1m"}]}, "a,c", "2"),
@@ -77,13 +76,13 @@ def test_hooks_added_in_python_hold_their_pools(tmp_path: Path) -> None:
 
 def test_only_strict_clusters_are_protected_from_deletion(tmp_path: Path) -> None:
     clusters = {"protect": "strict"}, {"name": "other"}
-    exported = build_gate_files(site(tmp_path, *clusters, enforce=True, protect=True))[POLICY_FILE]
+    exported = build_gate_files(site(tmp_path, *clusters, protect=False))[POLICY_FILE]
     policy, _ = (each for each in exported if each["metadata"]["name"] == deletion.policy_name("default"))
     assert "name in ['homelab'] " in policy["spec"]["matchConditions"][0]["expression"]
 
 
 @pytest.mark.parametrize(
-    ("namespace", "protect", "objects"), [("lab", "strict", 2), ("lab", True, 0), ("default", "strict", 0)]
+    ("namespace", "protect", "objects"), [("lab", "strict", 2), ("lab", False, 0), ("default", "strict", 0)]
 )
 def test_only_a_strict_clusters_namespace_that_can_be_deleted_gets_a_policy_and_a_binding(
     tmp_path: Path, namespace: str, protect: object, objects: int
@@ -103,7 +102,7 @@ def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run,
 
 
 @pytest.mark.parametrize("listed", [0, health_hints.MAX_CLUSTER_HINTS])
-@pytest.mark.parametrize(("protect", "surplus", "held"), [("strict", 1, True), ("strict", 0, False), (True, 1, False)])
+@pytest.mark.parametrize(("protect", "surplus", "held"), [("strict", 1, True), ("strict", 0, False), (False, 1, False)])
 def test_argo_cd_health_message_reports_a_held_scale_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listed: int, protect: object, surplus: int, held: bool
 ) -> None:
