@@ -191,8 +191,11 @@ def test_with_a_handwritten_file_one_commit_replaces_every_slow_machine_in_turn(
         lab.site.write_text(HANDWRITTEN.format(image=image, cluster=CLUSTER, namespace=namespace))
         user.shell.variables.update(NS=namespace, CLUSTER=CLUSTER)
         store_talos_credential(user, lab)
-        user.shell("capi-rollout install --apply --yes", gitops)
+        user.shell("capi-rollout install --yes", gitops)
         provide_talosctl(gitops)
+        user.shell(
+            "for each in argo-workflows capi-rollout; do kubectl apply -k overlay/management/$each; done", gitops
+        )
         connect_trigger(management, namespace, nats)
         lab.finish(triggered_run(lab))
 

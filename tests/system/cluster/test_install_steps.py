@@ -152,7 +152,7 @@ def refusals_change_nothing(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     assert declined.exit_code == 3
     for shown in ("rollout.yaml", "capi-rollout-gate.default.homelab", f"default/{CORE}"):
         assert shown in declined.stderr
-    for shown in ("backstop: continue", "ten minutes for the backstop", "nobody would be notified"):
+    for shown in ("continues a rollout", "ten minutes for the backstop", "nobody would be notified"):
         assert shown in declined.stderr
     assert lab.state() == before
     assert files(Path.cwd()) == {}
@@ -198,6 +198,7 @@ def no_config_file_releases_a_held_machine(lab: Lab) -> None:
     cluster = {"name": "homelab", "controlPlaneProvider": "kubeadm"}
     cluster["infrastructure"] = yaml.safe_load(config)["clusters"][0]["infrastructure"]
     watching = {"image": yaml.safe_load(config)["image"], "bundle": True, "events": {"enabled": False}}
+    watching["enforce"] = False
     Path("rollout.yaml").write_text(yaml.safe_dump(watching | {"backstop": "continue", "clusters": [cluster]}))
     assert "will no longer be" in lab.run("install", answer="n\n").stderr
     (pool,) = lab.get("machinedeployments")["items"]

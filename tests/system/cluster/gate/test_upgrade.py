@@ -16,6 +16,7 @@ import yaml
 
 from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.faults import permits_unused
+from tests.system.cluster.gate.support.fleet import is_gated
 from tests.system.cluster.gate.support.judge import judging
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.gate.support.provision import apply_export, without_installation
@@ -57,16 +58,11 @@ class Earlier:
         exported = lab.management.workflows("export", "--site", str(lab.site))
         print(exported.stdout, exported.stderr)
         assert exported.returncode == 0
-        assert "capi-rollout connect" in exported.stdout + exported.stderr
+        assert " connect" in exported.stderr
         provide_talosctl(lab.site.parent)
         apply_export(lab.management, lab.site)
         lab.cli("connect", *self.connection, "--yes")
-        wait_for("the gate", lambda: gate_is_live(lab), 60, 5)
-
-
-def gate_is_live(lab: Lab) -> bool:
-    rows = json.loads(lab.management.workflows("doctor", "--site", str(lab.site), "-o", "json").stdout)["checks"]
-    return [row["result"] for row in rows if row["check"] == "admission-gate"] == ["good"]
+        wait_for("the gate", lambda: is_gated(lab.management, lab.namespace))
 
 
 @pytest.fixture
@@ -100,7 +96,7 @@ def earlier_lab(management: Management, tmp_path: Path) -> Iterator[Callable[...
             stack.enter_context(event_bus(management, namespace, tmp_path))
             lab.finish(triggered_run(lab))
         if keys.get("enforce"):
-            wait_for("the earlier gate", lambda: "up-to-date" in lab.cli("status", "-o", "json"), 60, 5)
+            wait_for("the earlier gate", lambda: is_gated(management, namespace))
         return Earlier(lab, release, ("--server", server, "--workload-kubeconfig", str(workload)))
 
     with ExitStack() as stack:

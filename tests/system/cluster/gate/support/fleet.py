@@ -86,7 +86,7 @@ def is_queued(run: Run) -> bool:
     return any("synchronizationStatus" in node for node in nodes(run, "queue-workers"))
 
 
-def _is_gated(management: Management, namespace: str) -> bool:
+def is_gated(management: Management, namespace: str) -> bool:
     """The API server loads a new policy with a delay, and a commit during that time would roll out unheld."""
     probe = "--subresource=status", "--type=merge", "--dry-run=server", "-p", json.dumps({"status": {"probe": True}})
     patch = "kubectl", "-n", namespace, "patch", "rolloutpermit", permit_name(CLUSTER), *probe
@@ -132,7 +132,7 @@ def fleet(
         exported = _install(management, site)
         for place, (_, keys) in zip(places, labs, strict=True):
             if keys.get("enforce", True):
-                wait_for(f"the admission policy of {place}", partial(_is_gated, management, place), 120, 1)
+                wait_for(f"the admission policy of {place}", partial(is_gated, management, place), 120, 1)
 
         found = Fleet(management, namespace, site, [])
         for place, (_, keys) in zip(places, labs, strict=True):
