@@ -59,7 +59,7 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
     yield ""
 
-    yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
+    yield _format_row("", ("WITHOUT THE GATE", "WITH THE GATE"))
     yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for slot_index, slot in enumerate(watch.frames[0].slots):
         bars = [_downtime_bar(side.frames, slot_index, column_seconds) for side in sides]
@@ -85,10 +85,11 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
         yield _format_row("Fewest copies of the data", copy_counts)
 
     yield _format_row("Workflow", [_format_result(side.rehearsal) for side in sides])
-    for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
+    for mode, side in zip(("Without", "With"), sides, strict=True):
         if side.rehearsal.exit:
             yield ""
-            yield from wrap(f"{mode} mode failed: {side.rehearsal.reason}", MAX_WIDTH, subsequent_indent="  ")
+            text = f"{mode} the gate, the run failed: {side.rehearsal.reason}"
+            yield from wrap(text, MAX_WIDTH, subsequent_indent="  ")
     yield ""
     yield f"Full log: {program.invoked_name()} rehearse {enforce.rehearsal.arguments_with_seed} --log"
 
