@@ -92,8 +92,8 @@ override:
     **An override ignores the budget and your health checks.**
 permit:
   means: A run has granted or revoked a permit, or has ended and left one behind.
-  do: If no run is active and a permit is left, revoke it with `capi-rollout gate close`. **Until then, Cluster API may remove that machine
-    without any check.**
+  do: If no run is active and a permit is left, revoke it with `capi-rollout gate close`. Otherwise Cluster API may remove that machine
+    until the permit expires, or the backstop's next pass revokes it.
 quorum:
   means: Removing this control-plane machine could cost etcd its quorum. Usually another one is missing, unavailable or already permitted,
     or etcd is not reported as healthy. `status`, `explain` and repair runs also use this tag when too many members are down already.

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from guards.core.replacements import ReplacementRecords
@@ -10,6 +10,8 @@ from guards.shared.admission import ScaleDownGatedPools
 
 MACHINE = "Machine"
 MACHINE_SET = "MachineSet"
+DEFAULT_OVERRIDE_LIFETIME = timedelta(hours=2)
+"""It outlasts any back-off of a controller, and is enough to replace a few bare-metal machines."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +77,19 @@ class Override:
     generation: int | None = None
     min_replicas: int | None = None
     expires_at: datetime | None = None
+    lasts_until_removed: bool = False
+    """Whether it also admits the requests at which the policy has no clock, such as a DELETE, even after its expiry."""
+
+    def has_expired(self, now: datetime) -> bool:
+        return self.expires_at is not None and self.expires_at <= now
 
     @property
     def expiry_suffix(self) -> str:
         """Return " until TIME" for a message, or "" if the override does not expire."""
-        return f" until {self.expires_at:%Y-%m-%d %H:%M:%S} UTC" if self.expires_at else ""
+        if self.expires_at is None:
+            return ""
+        exception = " (for a DELETE, until it is removed)" if self.lasts_until_removed else ""
+        return f" until {self.expires_at:%Y-%m-%d %H:%M:%S} UTC{exception}"
 
     @property
     def as_permit(self) -> Permit:

@@ -149,7 +149,7 @@ def backstop_rbac_rules(
 ) -> tuple[RbacRule, ...]:
     """Return the RBAC rules of the backstop in a namespace of Clusters.
 
-    The backstop may read RolloutPermits but not write them, so it cannot grant a permit.
+    It writes a RolloutPermit to withdraw permissions. The gate's admission policy rejects any other write by it.
     """
     rules = list(_BACKSTOP_RULES)
     for rule in rbac_rules_for(providers, _BACKSTOP_VERBS):
@@ -161,4 +161,5 @@ def backstop_rbac_rules(
     rules.append(RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases))
     if permits:
         rules.append(RbacRule(GATE_GROUP, (ROLLOUT_PERMIT.plural,), ("get",), resource_names=permits))
+        rules.append(RbacRule(GATE_GROUP, (f"{ROLLOUT_PERMIT.plural}/status",), ("update",), resource_names=permits))
     return tuple(rules)

@@ -205,13 +205,15 @@ class Admission:
         )
 
     def _grants_for_delete(self) -> Grants:
-        """Return all permits, even expired ones, and the overrides that never expire.
+        """Return all permits, even expired ones, and the overrides that never expire or last until they are removed.
 
         The real policy reads the time from the written object. A DELETE writes none, so no expiry can be checked.
         """
         status = self.cached_revision.status or {}
         overrides = status.get("overrides") or {}
-        overrides = {key: entry for key, entry in overrides.items() if "expiresAt" not in entry}
+        overrides = {
+            key: entry for key, entry in overrides.items() if "expiresAt" not in entry or entry.get("untilRemoved")
+        }
         return Grants(_unrevoked_permits(status), overrides)
 
     def _is_ungated(self, owner: ObjectRecord | None, grants: Grants) -> bool:

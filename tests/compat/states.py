@@ -13,6 +13,7 @@ from types import SimpleNamespace
 
 from guards.core.permits import MACHINE_SET, Permit
 from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
+from guards.kube.gate_edits import Author, with_gate_opened
 from guards.kube.permits import read_gate
 from guards.shared.naming import lease_name, permit_name
 from guards.simulator import LAB, Simulation
@@ -34,7 +35,6 @@ from tests.support.status.ended import ended, finish
 from tests.support.status.world import RUN, Person
 from tests.support.storage.cloudnativepg import World as Databases
 from tests.support.workloads import WithWorkloads
-from workflows.gate.record import Author, with_gate_opened
 from workflows.site import Site
 
 SOAK = json.dumps({"": {"soak": "15m"}})

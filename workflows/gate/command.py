@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from guards.core.permits import DEFAULT_OVERRIDE_LIFETIME
 from guards.exits import Exit
-from guards.shared.durations import parse_duration
+from guards.shared.durations import format_duration, parse_duration
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.console import handle_command_errors
@@ -24,7 +25,7 @@ OPEN_EXAMPLES = """\b
 examples:
   capi-rollout gate open --machine homelab-cp-x7k2p --reason "Argo is down"
   capi-rollout gate open --pool homelab-workers --reason "security fix" --dry-run
-  capi-rollout gate open --pool homelab-workers --reason "security fix" --for 2h
+  capi-rollout gate open --pool homelab-workers --reason "security fix" --for 6h
 """
 CLOSE_EXAMPLES = """\b
 examples:
@@ -41,6 +42,7 @@ examples:
   capi-rollout approve --cluster lab --spec 3f9c2a71b0de   only if the run still asks for this spec
 """
 MAX_REASON_LENGTH = 500
+_DEFAULT_DURATION = format_duration(DEFAULT_OVERRIDE_LIFETIME)
 _MAX_APPROVAL_TEXT_CHARS = 2_000
 ReasonOption = Annotated[str, typer.Option(metavar="TEXT", help="Recorded in the RolloutPermit with your user name.")]
 
@@ -51,13 +53,11 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
     options: ClusterOptions,
     reason: ReasonOption,
     machine: Annotated[str, typer.Option(metavar="NAME", help="Admit the removal of one Machine.")] = "",
-    pool: Annotated[
-        str, typer.Option(metavar="NAME", help="Admit every removal in this pool until `gate close`.")
-    ] = "",
+    pool: Annotated[str, typer.Option(metavar="NAME", help="Admit every removal in this pool.")] = "",
     duration: Annotated[
-        str | None,
-        typer.Option("--for", metavar="DURATION", help="Let the override expire after this time, such as 30m."),
-    ] = None,
+        str,
+        typer.Option("--for", metavar="DURATION", help="Let the override expire after this time, or `never`."),
+    ] = _DEFAULT_DURATION,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
     yes: YesOption = False,
 ) -> None:
@@ -75,17 +75,19 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
 
     plan_override = plan_machine_override if machine else plan_pool_override
     decide = partial(plan_override, name=machine or pool)
-    lifetime = None if duration is None else _parse_lifetime(duration)
+    lifetime = _parse_lifetime(duration)
     confirm = partial(print_and_confirm, yes=yes or dry_run)
     with _gate_editor(options, reason) as editor:
         _print_lines(editor.open(decide, confirm, dry_run=dry_run, lifetime=lifetime))
 
 
-def _parse_lifetime(text: str) -> timedelta:
+def _parse_lifetime(text: str) -> timedelta | None:
+    if text == "never":
+        return None
     try:
         lifetime = parse_duration(text)
     except ValueError as error:
-        raise CommandError(Exit.USAGE, f"--for: {error}") from error
+        raise CommandError(Exit.USAGE, f"--for: {error}. For no end, pass --for never") from error
     if not lifetime:
         message = "--for is zero, so the override would admit nothing. Next: pass for example --for 30m"
         raise CommandError(Exit.USAGE, message)

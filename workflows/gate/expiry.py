@@ -1,8 +1,7 @@
-"""`gate open --for`: refuse an expiry that the admission policies would not enforce, and describe its effect.
+"""The end of an override: refuse one that the admission policy would not enforce, and describe its effect.
 
-No process removes an override when it expires: the policies themselves must stop accepting it. A policy without a clock
-does not, and neither does one that holds a machine at its DELETE. The override would then stay open while the operator
-believes that it has ended.
+The policy itself stops accepting an override when it expires, but it has no clock at a DELETE or at the scale
+subresource. An override that must admit those is marked `untilRemoved`, and the backstop removes it after its expiry.
 """
 
 from dataclasses import replace
@@ -10,73 +9,80 @@ from datetime import datetime
 
 from guards.core.explain.back_off import max_retry_delay
 from guards.core.gate.commands import DOCTOR_COMMAND
-from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.accounting import is_gated_at_delete
 from guards.core.model import Snapshot
-from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.exits import Exit
-from guards.kube.errors import Conflict
-from guards.kube.fields import get_label
+from guards.kube.access import CRON_WORKFLOW
+from guards.kube.errors import Conflict, KubeError, NotFound, NotServed
+from guards.kube.fields import get_bool
 from guards.kube.permits import read_gate
 from guards.kube.policy_probe import probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
 from guards.shared.durations import format_duration
+from guards.shared.naming import BACKSTOP_NAME
 from workflows.gate.opening import OverridePlan
-from workflows.live.gate import MAX_PROBE_ATTEMPTS, is_gated_at_delete
-from workflows.manifests.admission.protection import BUDGET_LABEL
+from workflows.live.gate import MAX_PROBE_ATTEMPTS
 from workflows.terminal.problem import CommandError
 
-_CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
+CLOSE_BY_HAND = "pass --for never, and close the gate yourself"
 
 
-def require_enforced_expiry(
-    cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, override_plan: OverridePlan
-) -> None:
-    """Raise CommandError unless dry runs prove that the override would end at its expiry. Raises KubeError."""
+def require_enforced_expiry(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot) -> None:
+    """Raise CommandError if a dry run shows that the policy is active, but has no correct clock. Raises KubeError."""
     for _ in range(MAX_PROBE_ATTEMPTS):
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:
-            obstacle = _find_obstacle(cluster, clock, gate, override_plan)
+            policy = probe_enforcement(cluster, clock, gate)
         except Conflict as error:  # the RolloutPermit has changed since it was read
             obstacle = f"{error}. Next: try again"
-        if obstacle is None:
+            continue
+        if policy.inactive_reason or not policy.no_expiry_reason:  # the command warns of a gate that is not live
             return
-    raise CommandError(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {obstacle}")
+        obstacle = f"{policy.no_expiry_reason}. Next: {DOCTOR_COMMAND}, or {CLOSE_BY_HAND}"
+    raise CommandError(Exit.REFUSED, f"nothing was changed, because the override could not expire: {obstacle}")
 
 
-def _find_obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, override_plan: OverridePlan) -> str | None:
-    """Return why the override would outlast its expiry, with the next step, or None if it would end on time."""
-    policy = probe_enforcement(cluster, clock, gate)
-    if policy.no_expiry_reason:
-        return f"{policy.no_expiry_reason}. Next: {DOCTOR_COMMAND}, or {_CLOSE_BY_HAND}"
-    if policy.gates_delete and is_gated_at_delete(override_plan.pool):
-        cause = f"{override_plan.pool} is held at a DELETE, for which the admission policy has no clock"
-        return f"{cause}. Next: {_CLOSE_BY_HAND}"
-    return None
+def must_admit_deletes(override_plan: OverridePlan) -> bool:
+    """Return whether the override must admit a request at which the policy has no clock."""
+    return override_plan.lifts_protection or is_gated_at_delete(override_plan.pool)
 
 
-def _is_protected(gate: Gate) -> bool:
-    """Return whether the cluster has `protect` turned on, which puts this label on its RolloutPermit."""
-    return bool(get_label(dict(gate.raw_object), BUDGET_LABEL))
+def find_missing_backstop(cluster: ManagementCluster, run_namespace: str) -> str:
+    """Return why the backstop makes no passes, or "" if no reason is known."""
+    try:
+        cron = cluster.get(CRON_WORKFLOW, run_namespace, BACKSTOP_NAME)
+    except (NotFound, NotServed):
+        return f"no backstop is installed in {run_namespace}"
+    except KubeError:  # an emergency must not depend on the right to read it
+        return ""
+    return "the backstop is suspended" if get_bool(cron, "spec", "suspend") else ""
 
 
-def _is_whole_pool(override_plan: OverridePlan) -> bool:
-    """Return whether a whole pool is opened. Only the override of a Machine or a MachineSet has a UID."""
-    return any(not target.uid for target in override_plan.targets)
-
-
-def with_expiry_notes(poll: Poll, override_plan: OverridePlan, expires_at: datetime) -> OverridePlan:
-    expiry_text = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
-    effect = f"{override_plan.effect_message}\nThe override expires at {expiry_text}."
-    if _is_whole_pool(override_plan):
-        effect = f"It rolls out without permits, order or budget until {expiry_text}, even after later commits."
-        if _is_protected(gate_of(poll.snapshot)):
-            effect += (
-                "\nIt stays protected from deletion and large scale-downs: only an override without --for lifts that."
-            )
-
+def with_expiry_notes(
+    poll: Poll, override_plan: OverridePlan, expires_at: datetime | None, missing_backstop: str
+) -> OverridePlan:
+    """Return the plan with what the operator must know about the override's end."""
     warnings = override_plan.warnings
-    delay = max_retry_delay(poll, override_plan.pool)
-    if expires_at - poll.snapshot.server_time < delay:
-        warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
-    return replace(override_plan, effect_message=effect, warnings=warnings)
+    if expires_at is None:
+        reminder = f"Nothing reminds you: {missing_backstop}" if missing_backstop else "The backstop reminds you daily"
+        lines = [f"The override has no end. {reminder}."]
+    else:
+        lifetime = expires_at - poll.snapshot.server_time
+        lines = [f"The override expires in {format_duration(lifetime)}, at {expires_at:%Y-%m-%d %H:%M:%S} UTC."]
+        if must_admit_deletes(override_plan):
+            lines.append(_describe_removal(override_plan, missing_backstop))
+        delay = max_retry_delay(poll, override_plan.pool)
+        if lifetime < delay:
+            warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
+    return replace(override_plan, effect_message="\n".join((override_plan.effect_message, *lines)), warnings=warnings)
+
+
+def _describe_removal(override_plan: OverridePlan, missing_backstop: str) -> str:
+    admitted = "the pool can be deleted or scaled down"
+    if is_gated_at_delete(override_plan.pool):
+        admitted = "it stays in effect"
+    cause = f"The gate has no clock at a DELETE, so {admitted} until"
+    if missing_backstop:
+        return f"{cause} you close the gate. Nothing else removes the override: {missing_backstop}."
+    return f"{cause} the backstop's next pass removes the override. If Argo is down, close the gate yourself."

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 
-from guards.core.gate.machines.accounting import is_pool_held
+from guards.core.gate.machines.accounting import active_overrides, is_pool_held
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.rollout.rules.pause_commands import is_rolling, unpaused_rolling_pools
@@ -11,7 +11,7 @@ from guards.kube.ports import ManagementCluster
 from guards.parameters import BudgetScope, Scope
 from guards.shared.messages.text import printable
 from guards.shared.naming import PAUSED_ANNOTATION
-from workflows.live.gate import active_overrides, are_all_pools_gated
+from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import cluster_command
 from workflows.pause.pause import PauseAnnotation, read_pause_annotations, remove_pause_annotation
 from workflows.terminal.confirm import print_and_confirm

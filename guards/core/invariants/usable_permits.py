@@ -43,7 +43,7 @@ def _usable_overrides(snapshot: Snapshot, gate: Gate, admitted_since: datetime) 
 
     usable = []
     for override in gate.overrides:
-        if override.expires_at is not None and override.expires_at <= admitted_since:
+        if override.has_expired(admitted_since) and not override.lasts_until_removed:
             continue
         if any(is_permit_for(override.as_permit, machine_set) for machine_set in current_sets):
             continue

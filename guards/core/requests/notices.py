@@ -99,6 +99,7 @@ class BackstopNotice:
     is_deliberate: bool = False  # a person has chosen this state, so it pages nobody and is repeated only weekly
     causes: tuple[str, ...] = ()  # what keeps the rollout from going on, such as `down w-1`; these are stored
     ended_causes: tuple[str, ...] = ()  # the announced causes that are over, if the rollout could now go on
+    repeats_daily: bool = False  # even though it is deliberate
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +123,7 @@ def is_notice_due(notice: BackstopNotice, record: RequestRecord, now: datetime) 
 
     if any(is_due(f"{RECOVERED_TOPIC} {cause}", REMINDER_INTERVAL) for cause in notice.ended_causes):
         return True
-    interval = _WEEKLY_REMINDER if notice.is_deliberate else REMINDER_INTERVAL
+    interval = _WEEKLY_REMINDER if notice.is_deliberate and not notice.repeats_daily else REMINDER_INTERVAL
     return any(is_due(topic, interval) for topic in (notice.topic, *_cause_topics(notice.causes)))
 
 

@@ -1,7 +1,8 @@
 """The `backstop` step, which runs periodically and notices rollouts that wait without a run.
 
-One execution is a *pass*. It starts the runs whose trigger event was lost (`lost_events`), and then visits each Cluster
-(`clusters`). Finally it pings an outside monitoring service, which alerts a person if the pings stop.
+One execution is a *pass*. It withdraws the `permissions` that have outlived their purpose, starts the runs whose
+trigger event was lost (`lost_events`), and then visits each Cluster (`clusters`). Finally it pings an outside
+monitoring service, which alerts a person if the pings stop.
 
 An error fails the step and withholds the ping, but the pass still visits the other Clusters.
 """
@@ -14,6 +15,7 @@ from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.runner.backstop.clusters import BackstopServices, ClusterPass
 from guards.runner.backstop.lost_events import LostEventCheck
+from guards.runner.backstop.permissions import withdraw_permissions
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.shared.naming import BACKSTOP_NAME
 from guards.subcommand_parameters import MAY_PING_OUTPUT, BackstopParameters, BackstopStarts
@@ -41,8 +43,10 @@ def run_backstop(
 
     lost_events = LostEventCheck(cluster, clock, parameters, created_at)
     cluster_pass = ClusterPass(cluster, clock, parameters, services, created_at)
-    # The lost events come first, so that their Clusters have a run when they are compared.
-    for stage in (lost_events.start_missed_runs(), cluster_pass.visit_all()):
+    # The permissions come first, because a pass can run out of time. The lost events precede the visits, so that their
+    # Clusters have a run when they are compared.
+    withdrawals = withdraw_permissions(cluster, clock, parameters.clusters)
+    for stage in (withdrawals, lost_events.start_missed_runs(), cluster_pass.visit_all()):
         for report in stage:
             journal.log_line(clock.now(), report.message)
             reports.append(report)

@@ -4,7 +4,7 @@ A Cluster with an unfinished run is left to that run, and a person is notified o
 
 For any other Cluster, the `RequestRecord` in its Lease says what the last run was asked to do and how it ended. If
 machines wait for a rollout that has been asked for, the backstop starts a run. For other waiting work it notifies a
-person. In both cases, credentials that expire soon are announced.
+person. In both cases, credentials that expire soon and overrides without an end are announced.
 
 Each delivery is recorded in the Cluster's Lease, so that the step does not repeat a notice every time it runs.
 """
@@ -25,6 +25,7 @@ from guards.core.requests import notices
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.notices import BackstopNotice, UnfinishedRun
+from guards.core.requests.open_gates import endless_override_notice
 from guards.core.requests.stop_notices import due_comparisons
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.notifications import backstop_message
@@ -146,6 +147,8 @@ class ClusterPass:
             else:
                 yield BackstopReport("a run or a stop came during this pass")
 
+        if reminder := endless_override_notice(poll):
+            yield self._send_if_due(poll, record, reminder)
         for finding in self.services.find_expiring_credentials(poll):
             worded = replace(finding, remedies=with_stop_warnings(poll, finding.remedies))
             notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(worded,))

@@ -93,6 +93,9 @@ _add(
         "override of another machine": Case(MACHINE, LEAVE, override("Machine/other")),
         "override of a namesake": Case(MACHINE, LEAVE, override("Machine/a", uid="other")),
         "expired machine override": Case(MACHINE, LEAVE, override("Machine/a", expiresAt=THEN)),
+        "expired override that admits a DELETE": Case(
+            MACHINE, LEAVE, override("Machine/a", expiresAt=THEN, untilRemoved=True)
+        ),
         "override of another kind": Case(MACHINE, LEAVE, override("MachineSet/a", generation=1, floor=0)),
         "override of another kind of pool": Case(MACHINE, LEAVE, override("MachineDeployment/cp")),
         "override of another cluster": Case(MACHINE, LEAVE, override("Cluster/b")),
@@ -285,6 +288,12 @@ for _provider in _HOOKS:
         {
             "permit": Case(_subject, Delete(), permit("Machine")),
             "expired permit": Case(_subject, Delete(), permit("Machine", expiresAt=THEN)),
+            "override until it is removed": Case(
+                _subject, Delete(), override("Machine/hooked", expiresAt=THEN, untilRemoved=True)
+            ),
+            "open cluster until it is removed": Case(
+                _subject, Delete(), override("Cluster/a", expiresAt=LATER, untilRemoved=True)
+            ),
             "machine override": Case(_subject, Delete(), override("Machine/hooked")),
             "open control plane": Case(_subject, Delete(), override("/".join(_subject.owner))),
             "open cluster": Case(_subject, Delete(), OPEN_CLUSTER),

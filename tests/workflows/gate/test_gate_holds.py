@@ -88,7 +88,9 @@ def test_gate_open_command_for_a_broken_worker_does_not_unblock_another_machine_
     for name in (older, newer):
         faults.not_ready(lab.person, name)
     lab.person.advance(900)
-    assert f"--machine {newer} " in lab.cli("gate", "open", "--reason", "repair", "--machine", older).stdout
+    assert (
+        f"--machine {newer} " in lab.cli("gate", "open", "--reason", "repair", "--machine", older, "--for", "8h").stdout
+    )
     lab.person.advance(HOURS)
     assert newer in lab.outdated(FIRST)
     assert open_gate(lab, newer) == 0

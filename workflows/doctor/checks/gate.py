@@ -202,9 +202,10 @@ def _is_in_effect(facts: DoctorFacts, cluster: Cluster, override: Override) -> b
     """Return whether an operator's override of the gate is still in effect.
 
     An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
-    MachineSet's generation differs from the one recorded in the override. Any override ends at its expiry.
+    MachineSet's generation differs from the one recorded in the override. Any override ends at its expiry, unless it
+    admits a DELETE until it is removed.
     """
-    if override.expires_at and override.expires_at <= facts.now:
+    if override.has_expired(facts.now) and not override.lasts_until_removed:
         return False
 
     kind = _SINGLE_USE_OVERRIDE_KINDS.get(override.kind)

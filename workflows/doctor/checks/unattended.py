@@ -35,6 +35,7 @@ def check_backstop(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield warning_row(f"backstop is false, but {subject} is left over, and can still start runs", delete)
     elif not facts.site.backstop_mode:
         message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
+        message += ". Nor does anything remove an expired override, or revoke the permit of a run that has died"
         message = "; ".join([message, *describe_unreported(facts.site)])
         yield warning_row(message, "remove `backstop: false` from rollout.yaml")
     elif cron is None:

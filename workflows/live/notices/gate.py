@@ -10,20 +10,20 @@ An *override* is an operator's `gate open`. It lets one removal through, or all 
 A permit is left over if its run has ended without revoking it. While the policy still accepts it, the permit is
 *abandoned* and gets a warning, because nothing checks that the removal is still safe. Once the policy rejects it as
 *expired*, a note is enough. For some providers that never happens: the gate intercepts the Machine's DELETE request,
-for which the policy has no clock.
+for which the policy has no clock. The backstop revokes such a permit at its next pass.
 """
 
 from collections.abc import Iterator
 
 from guards.core.gate.commands import CHECK_INSTALLATION, trigger_reconcile
-from guards.core.gate.machines.accounting import find_pool_able_to_use, gate_of, outstanding_permits
+from guards.core.gate.machines.accounting import active_overrides, find_pool_able_to_use, gate_of, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
 from guards.core.wording import join_truncated
 from guards.shared.messages.remedies import Purpose, multi_command_remedy, safe_remedy
 from guards.shared.messages.text import printable
-from workflows.live.gate import Liveness, active_overrides, admitted_permits, is_gate_active
+from workflows.live.gate import Liveness, admitted_permits, is_gate_active
 from workflows.live.insight import Insight, Level, cluster_command
 from workflows.live.situation import Situation
 
@@ -87,8 +87,12 @@ def override_notices(poll: Poll) -> Iterator[Insight]:
         if pool := find_pool_able_to_use(override.as_permit, poll.snapshot):
             impact = "It admits one removal and is unused. Make the controller retry now, or close it."
             remedies.append(safe_remedy("to make the controller use the override now", trigger_reconcile(poll, pool)))
+        elif override in gate_of(poll.snapshot).overrides:
+            impact = "Its machines are replaced without permits while it lasts."
         else:
-            impact = "Its machines are replaced without permits until it is closed."
+            impact = "Its machines need permits again, but can still be deleted with their pool."
+        if override.lasts_until_removed and override.has_expired(poll.snapshot.server_time):
+            impact += " It has expired, and the backstop has not removed it yet."
         close = cluster_command("gate close", poll.snapshot)
         remedies.append(
             multi_command_remedy("if the override is no longer needed, close the gate", [close], Purpose.BRAKE)

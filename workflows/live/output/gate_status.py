@@ -2,13 +2,14 @@
 
 from datetime import datetime
 
+from guards.core.gate.machines.accounting import active_overrides
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.permits import Override
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from workflows.holding.evidence import GateGap
 from workflows.live.base_document import Document
-from workflows.live.gate import Admission, Liveness, active_overrides, admission_state, is_gate_active
+from workflows.live.gate import Admission, Liveness, admission_state, is_gate_active
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
@@ -38,7 +39,7 @@ class OverrideStatus(Document):
     reason: str
     at: datetime | None
     expires_at: datetime | None = None
-    """When the override ends, if it was opened with `--for`."""
+    """When the override expires, if it does. After that it is listed only while it still admits a DELETE."""
 
 
 class ReplacementStatus(Document):

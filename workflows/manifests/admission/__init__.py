@@ -4,5 +4,7 @@
 change both, and add a row to `tests/support/admission/table.py`, which runs against both. `policy` wraps the rules into
 a policy, and `objects` lists all that is exported.
 
+`withdrawal` limits what the backstop may write. Only a real API server tests it, because the simulator has no users.
+
 The key `protect` adds the policies of `protection`, and `protect: strict` those of `deletion` and `namespaces`.
 """

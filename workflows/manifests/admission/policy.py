@@ -16,7 +16,7 @@ from guards.parameters import Scope
 from guards.shared.admission import GATES_DELETE_MARKER
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, GATE_DISABLED, GATE_LABEL, UPDATE_IN_PROGRESS, permit_name, policy_name
-from workflows.manifests.admission import health_checks, validations
+from workflows.manifests.admission import health_checks, validations, withdrawal
 from workflows.manifests.metadata import Manifest
 
 PERMIT_API_VERSION = f"{ROLLOUT_PERMIT.group}/{ROLLOUT_PERMIT.versions[0]}"
@@ -157,6 +157,7 @@ def _build_validations(
             explains_expiry=False,
         ),
         dict(validations.NO_LATE_RENEWAL),
+        withdrawal.build_validation(run_namespace),
         {
             "expression": health_checks.WORKER_KEEPS_ITS_DATA,
             "message": health_checks.HELD_MESSAGE,

@@ -37,7 +37,7 @@ DELETE_FOR_MOVE_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
 _TOPOLOGY_NAME_LABEL = "topology.cluster.x-k8s.io/deployment-name"
-_OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
+_OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until it expires"
 _CLEANUP_USERS = [
     "system:serviceaccount:kube-system:generic-garbage-collector",
     "system:serviceaccount:kube-system:namespace-controller",
@@ -63,8 +63,9 @@ _POOL_VARIABLES = {
     "cluster": _CLUSTER_NAME,
     "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
     "overrides": """\
-// The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
-params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))""",
+// The targets of the overrides that last until they are removed. A DELETE and the scale subresource have no clock.
+params.?status.?overrides.orValue({}).filter(key,
+  !has(params.status.overrides[key].expiresAt) || params.status.overrides[key].?untilRemoved.orValue(false))""",
     "exempt": f"params.metadata.?annotations[?'{EXEMPT_ANNOTATION}'].orValue('').split(',')",
     "pools": f"""\
 // The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.

@@ -159,8 +159,9 @@ variables.updates.exists(t,
 PERMISSION = {
     "overrides": "params.?status.?overrides.orValue({})",
     "opened": f"""\
-// The targets of the overrides that are in effect.
-variables.overrides.filter(key, {_unexpired_condition("variables.overrides[key]")})""",
+// The targets of the overrides that are in effect. A DELETE has no clock, so the backstop ends those that admit one.
+variables.overrides.filter(key, {_unexpired_condition("variables.overrides[key]")}
+  || request.operation == 'DELETE' && variables.overrides[key].?untilRemoved.orValue(false))""",
     "open": """\
 // An operator has opened the gate for the whole cluster or for this pool.
 ('Cluster/' + variables.cluster) in variables.opened
@@ -172,7 +173,7 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
   .filter(c, c.type == 'Updating').map(c, timestamp(c.lastTransitionTime))""",
     "permits": f"""\
 // Valid permits for this object, and its own override, which alone may lack a UID.
-// A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
+// A DELETE has no clock. It ignores a permit's expiry, because the run or the backstop revokes the permit.
 // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
 (params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || {_unexpired_condition("p")})
   + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))

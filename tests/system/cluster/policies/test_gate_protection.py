@@ -14,7 +14,7 @@ import typer
 import yaml
 
 from ci.cluster.lab import manifest
-from tests.support.admission.case import TOUCH, override
+from tests.support.admission.case import THEN, TOUCH, override
 from tests.system.cluster.gate.support.layout import Layout
 from tests.system.cluster.support.admission import Answer, Gate, gated, owned_by, path_of, until
 from tests.system.cluster.support.api import Object
@@ -92,6 +92,8 @@ def without(*names: str) -> Object:
 
 
 CORE, OPEN = f"{ACCOUNT}capi-system:capi-manager", override("MachineDeployment/workers")
+EXPIRED = override("MachineDeployment/workers", expiresAt=THEN)
+OPEN_UNTIL_REMOVED = override("MachineDeployment/workers", expiresAt=THEN, untilRemoved=True)
 REJECTED = {
     "delete": Case(WORKERS),
     "delete, older API": Case(WORKERS, version="v1beta1"),
@@ -104,6 +106,7 @@ REJECTED = {
     "delete Talos": Case(TALOS),
     "delete kubeadm": Case(KUBEADM),
     "delete a set": Case("machinesets/a"),
+    "delete under an override that admits no DELETE": Case(WORKERS, status=EXPIRED),
     "delete while another pool is open": Case(SHRINKING, status=OPEN),
     "scale down": Case(WORKERS, to(2)),
     "scale down as the topology controller": Case(WORKERS, to(2), user=CORE),
@@ -125,6 +128,8 @@ REJECTED = {
 ADMITTED = {
     "delete an empty pool": Case(EMPTY),
     "delete an open pool": Case(WORKERS, status=OPEN),
+    "delete a pool that is open until the backstop's pass": Case(WORKERS, status=OPEN_UNTIL_REMOVED),
+    "subresource of a pool that is open until then": Case(f"{WORKERS}/scale", to(0), OPEN_UNTIL_REMOVED),
     "delete an open control plane": Case(TALOS, status=override("TalosControlPlane/cp")),
     "delete in an open cluster": Case(WORKERS, status=override("Cluster/a")),
     "delete a set of an open pool": Case("machinesets/a", status=OPEN),

@@ -1,11 +1,11 @@
-"""What `gate open` and `gate close` write to a RolloutPermit: overrides, revoked permits and their history."""
+"""What `gate open`, `gate close` and the backstop write to a RolloutPermit: overrides, revocations, their history."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
 from guards.core.gate.transitions import revoke_permits
-from guards.core.permits import MACHINE, MACHINE_SET, Gate, Permit
+from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import format_timestamp, permit_entry, with_status
 from guards.kube.ports import Object
@@ -26,25 +26,41 @@ class Author:
         return {"by": self.user, "reason": self.reason, "at": f"{self.changed_at:%Y-%m-%dT%H:%M:%SZ}"}
 
 
-def with_gate_opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datetime | None = None) -> Object:
+def with_gate_opened(
+    gate: Gate,
+    targets: tuple[Permit, ...],
+    author: Author,
+    until: datetime | None = None,
+    *,
+    admits_deletes: bool = False,
+) -> Object:
     """Return the RolloutPermit as `gate open` writes it, with an override added for each of `targets`.
 
-    An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
+    An override lets machines be removed without a permit from a run, indefinitely or `until` it expires. One that
+    expires admits a DELETE only with `admits_deletes`, and then until it is removed.
     """
     overrides = dict(get_dict(dict(gate.raw_object), "status", "overrides"))
     fields = author.status_fields
     if until:
         fields["expiresAt"] = format_timestamp(until)
 
+    lasting = {"untilRemoved": True} if until and admits_deletes else {}
     for target in targets:
-        overrides[_override_key(target)] = fields | _override_limits(target)
+        overrides[_override_key(target)] = fields | lasting | _override_limits(target)
 
     history = _extend_history(gate, "open", targets, fields)
     return with_status(gate, {"overrides": overrides, "overrideHistory": history})
 
 
-def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release_sets: bool) -> Object:
-    """Return the RolloutPermit as `gate close` writes it: without overrides, and with the `abandoned` permits revoked.
+def with_gate_closed(
+    gate: Gate,
+    closed: tuple[Override, ...],
+    abandoned: tuple[Permit, ...],
+    author: Author,
+    *,
+    release_sets: bool = False,
+) -> Object:
+    """Return the RolloutPermit without the `closed` overrides, and with the `abandoned` permits revoked.
 
     An override for a single machine is kept as a revoked permit. A controller may have just used it, so a run must
     still count that machine as being removed.
@@ -52,14 +68,17 @@ def with_gate_closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, 
     `release_sets` also clears `status.currentSets`, the field that makes the gate reject MachineSets for a newer pool
     spec.
     """
-    overrides = [override.as_permit for override in gate.overrides]
+    overrides = [override.as_permit for override in closed]
     single_use_overrides = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
     permits_to_keep = [permit for permit in gate.permits if permit not in abandoned]
     permits = revoke_permits(gate.permits, author.changed_at, keep=permits_to_keep)
     permits += revoke_permits(single_use_overrides, author.changed_at)
 
     history = _extend_history(gate, "close", (*overrides, *abandoned), author.status_fields)
-    fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
+    closed_keys = set(map(_override_key, overrides))
+    stored = get_dict(dict(gate.raw_object), "status", "overrides")
+    remaining = {key: entry for key, entry in stored.items() if key not in closed_keys}
+    fields = {"overrides": remaining, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
     if not release_sets:
         return with_status(gate, fields)
 
