@@ -70,8 +70,7 @@ class Drill:
         This step succeeds even if a row has failed. The later `verdict` step fails the drill in that case.
         """
         try:
-            # Only preconditions ask which machines are outdated. In watch mode, the Role omits TalosConfigs.
-            observer = Observer(self.cluster, self.clock, self.parameters, reads_origins=self.parameters.enforce)
+            observer = Observer(self.cluster, self.clock, self.parameters, reads_configs=False)
             snapshot = observer.poll(observer.polled_kinds)
             rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
             journal.write_outputs({CALL_PARAMETER: build_trial_call(snapshot, self.parameters, drill=True)})

@@ -14,15 +14,18 @@ from typing import Any, Literal
 
 from guards.core import model
 from guards.core.poll import is_ready
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
-from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
+from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, TALOS_CONFIG, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import IN_CLUSTER, connect
+from guards.kube.api.permissions import missing_permissions
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError, NotConfigured, NotFound, NotServed, Unauthenticated
@@ -32,7 +35,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.library import sources
 from guards.library.results import GuardError
 from guards.library.sources import ReadOnlyCluster, Recording
-from guards.parameters import KNOBS, Scope
+from guards.parameters import KNOBS, Parameters, Scope
 from guards.shared.messages.cli_hints import reword_for_python_api
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import ARGO_NAMESPACE, GUARDS_ACCOUNT, WORKFLOW_TEMPLATE, lease_name, permit_name
@@ -63,7 +66,7 @@ class Machine:
     never_ready: bool
     """Whether Cluster API has not yet seen its Node Ready."""
     outdated: bool
-    """Whether its controller wants to replace or update it."""
+    """Whether its controller wants to replace or update it, or that cannot be ruled out."""
     deleting: bool
     """Whether it is being deleted."""
 
@@ -153,11 +156,24 @@ class Cluster:
             GuardError: The cluster cannot be read.
         """
         with as_guard_errors(), self._open() as (api, clock):
-            snapshot = Observer(api, clock, read_parameters(self._run_parameters)).poll()
-        return tuple(map(_to_public_machine, snapshot.machines))
+            observer = build_observer(api, clock, read_parameters(self._run_parameters))
+            snapshot = observer.poll()
+
+        doubtful: list[model.Machine] = []
+        for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+            is_estimate = not observer.reads_configs and pool.provider == TALOS.provider
+            if pool.unknown_state_reasons or (is_estimate and is_outdated(snapshot, pool)):
+                doubtful += snapshot.machines_in_pool(pool)
+        return tuple(_to_public_machine(machine, may_be_outdated=machine in doubtful) for machine in snapshot.machines)
 
 
-def _to_public_machine(machine: model.Machine) -> Machine:
+def build_observer(api: ManagementCluster, clock: Clock, parameters: Parameters) -> Observer:
+    """Return an Observer that reads TalosConfigs only if the caller may, as a person can and our account cannot."""
+    denied = missing_permissions(api, [TALOS_CONFIG], parameters.cluster_namespace, ("get", "list"))
+    return Observer(api, clock, parameters, reads_configs=not denied)
+
+
+def _to_public_machine(machine: model.Machine, *, may_be_outdated: bool) -> Machine:
     return Machine(
         name=machine.name,
         scope="control-plane" if machine.scope == Scope.CONTROL_PLANE else "workers",
@@ -167,7 +183,7 @@ def _to_public_machine(machine: model.Machine) -> Machine:
         created_at=machine.created_at,
         ready=is_ready(machine),
         never_ready=machine.was_node_never_ready,
-        outdated=bool(machine.outdated_reasons),
+        outdated=may_be_outdated or bool(machine.outdated_reasons),
         deleting=machine.deleting_since is not None,
     )
 

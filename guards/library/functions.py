@@ -21,7 +21,7 @@ from guards.kube.errors import Unreachable
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import Clock
 from guards.library.arguments import RunParameters, ScopeName, Unchecked
-from guards.library.cluster import Cluster, as_guard_errors
+from guards.library.cluster import Cluster, as_guard_errors, build_observer
 from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
 from guards.parameters import Parameters, format_parameters
@@ -141,7 +141,7 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         prober = None
         if parameters.enforce and Probe.REFERENCES in parse_probes(parameters.preconditions):
             prober = Prober(api, parameters, [Probe.REFERENCES])
-        yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
+        yield _Reader(build_observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
 
 def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) -> dict[str, str]:

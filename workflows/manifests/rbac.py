@@ -15,6 +15,8 @@ only if some Role is bound to it. The accounts are:
 - *submitter* and *guards*: a user's own Workflows, to start runs and to call the `guards` API. They exist only if
   `serviceAccounts` in the config file lists them.
 
+Only the runner and the remediator may read TalosConfigs, whose status has an admin key.
+
 A Role usually has the name of its account. If an account needs Roles both in the Clusters' namespaces and in the run
 namespace, the name of the latter ends in `-run`.
 """
@@ -176,7 +178,7 @@ def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
 def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     provider_kinds: list[Kind] = []
     for adapter in site.adapters_in(namespace):
-        provider_kinds += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
+        provider_kinds += (kind for kind in adapter.granted_to_readers if kind != adapter.bootstrap_template)
         if adapter.compares_origins:  # it finds outdated machines by the template that each was made from
             provider_kinds += site.infrastructure_in(namespace)
 
@@ -213,7 +215,8 @@ def _guards_account_roles(site: Site) -> Iterator[BoundRole]:
     yield BoundRole(f"{GUARDS_ACCOUNT}-run", site.argo.namespace, GUARDS_RULES, service_account_names=(GUARDS_ACCOUNT,))
     yield from _settings_roles(site, GUARDS_ACCOUNT)
     for namespace in site.namespaces:
-        read_rules = _read_only_rules(site, namespace, _provider_kinds(site, namespace))
+        provider_kinds = tuple(kind for adapter in site.adapters_in(namespace) for kind in adapter.granted_to_readers)
+        read_rules = _read_only_rules(site, namespace, provider_kinds)
         for name, clusters in _split_into_roles(GUARDS_ACCOUNT, site.clusters_in(namespace)):
             rules = [*read_rules, *_guards_account_rules(site, clusters)]
             unique_rules = tuple(dict.fromkeys(rules))
@@ -251,11 +254,11 @@ def _provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
 
 
 def _drill_provider_kinds(site: Site, namespace: str) -> tuple[Kind, ...]:
-    """A TalosConfig holds an admin credential, and only the drill of a Cluster in enforce mode reads one."""
+    """Return the providers' kinds that a drill reads. Only preconditions need more than the control plane."""
     kinds: list[Kind] = []
     for cluster in site.clusters_in(namespace):
         for adapter in site.adapters_of(cluster):
-            kinds += adapter.granted if site.enforces(cluster) else (adapter.kind,)
+            kinds += adapter.granted_to_readers if site.enforces(cluster) else (adapter.kind,)
     return tuple(kinds)
 
 

@@ -105,7 +105,10 @@ def _allows_another_run(
     if run_state and lease_state.saved_by_run_uid == request.submission.uid and run_state.backup_restore_evidence:
         # That run has seen the Cluster being restored, so the record may lack a stop made after the backup.
         return False
-    return count_runs_without_progress(snapshot, record) < _MAX_RUNS_WITHOUT_PROGRESS
+    # The backstop only estimates how many control-plane machines are outdated, whereas the last run has counted them.
+    return (
+        max(count_runs_without_progress(snapshot, record), request.no_progress_run_count) < _MAX_RUNS_WITHOUT_PROGRESS
+    )
 
 
 def _scope_to_continue(poll: Poll, request: RolloutRequest) -> Scope | None:

@@ -43,7 +43,7 @@ class ParsedObjects:
     deployments: tuple[ParsedPool, ...]
     machine_sets: tuple[ParsedPool, ...]
     machines: tuple[ParsedMachine, ...]
-    talos_config_hashes: Mapping[str, Fingerprints]  # by the TalosConfig's name
+    talos_config_hashes: Mapping[str, Fingerprints] | None  # by the TalosConfig's name; None if they were not read
     source_templates: Mapping[Reference, Reference | None]  # what each infrastructure machine was cloned from
     health_checks: tuple[ParsedHealthCheck, ...] = ()
     unknown_template_reasons: tuple[str, ...] = ()  # why the templates of some control-plane machines are unknown
@@ -166,7 +166,7 @@ def _assess_control_plane(objects: ParsedObjects, now: datetime) -> Assessment:
     for machine in objects.machines:
         if machine.control_plane_machine and _is_member_of(machine, pool):
             template = objects.source_templates.get(machine.infrastructure_ref)
-            config = objects.talos_config_hashes.get(machine.bootstrap_config_name)
+            config = (objects.talos_config_hashes or {}).get(machine.bootstrap_config_name)
             members.append(replace(machine.control_plane_machine, source_template=template, config_hashes=config))
 
     paused_object = ""
@@ -183,6 +183,8 @@ def _assess_control_plane(objects: ParsedObjects, now: datetime) -> Assessment:
         failure_domains=objects.cluster.failure_domains,
         paused_object_name=paused_object,
         machine_events=objects.machine_events,
+        has_configs=objects.talos_config_hashes is not None,
+        spec_changed_at=pool.spec_changed_at,
     )
     return _adapter_for(pool).assess(control_plane)
 

@@ -154,7 +154,7 @@ class MachineOrigins:
     """What the control-plane machines were made from."""
 
     source_templates: SourceTemplates = field(default_factory=dict)
-    config_hashes: Mapping[str, Fingerprints] = field(default_factory=dict)  # by the TalosConfig's name
+    config_hashes: Mapping[str, Fingerprints] | None = field(default_factory=dict)  # by name; None if not read
     unknown_reasons: tuple[str, ...] = ()  # why some templates or configs could not be read
 
 
@@ -244,7 +244,12 @@ class InfrastructureReader:
 
 
 def read_origins(
-    reader: InfrastructureReader, adapter: Adapter, control_plane: rows.ParsedPool, machines: list[ParsedMachine]
+    reader: InfrastructureReader,
+    adapter: Adapter,
+    control_plane: rows.ParsedPool,
+    machines: list[ParsedMachine],
+    *,
+    reads_configs: bool,
 ) -> MachineOrigins:
     """Return the origins of the control-plane machines that are not being deleted, if the adapter needs them."""
     if not adapter.compares_origins:
@@ -261,6 +266,8 @@ def read_origins(
                 config_keys[machine.bootstrap_config_name] = machine.bootstrap_config_name
 
     source_templates, unknown_reasons = reader.find_source_templates(references)
+    if not reads_configs:
+        return MachineOrigins(source_templates, None, unknown_reasons)
     try:
         config_hashes = reader.cache.list_or_fetch(adapter.bootstrap, rows.parse_talos_config, config_keys)
     except NotServed as error:

@@ -60,8 +60,11 @@ class Observer:
 
     No label selects the MachineHealthChecks of one Cluster, so each Observer would otherwise list the same objects.
     """
-    reads_origins: bool = field(default=True, kw_only=True)
-    """If false, no TalosConfig is read, so an outdated control-plane machine can seem up to date."""
+    reads_configs: bool = field(default=True, kw_only=True)
+    """If false, no TalosConfig is read, and the provider's conditions tell whether the control plane is outdated.
+
+    Which of its machines are outdated is then an estimate, so a step that grants permits must read them.
+    """
     rate_limiter: RateLimiter = field(init=False)
     """Limits the polls that watch events trigger. Its burst is refilled whenever a machine makes progress."""
     _fully_relisted_at: datetime | None = None
@@ -173,8 +176,9 @@ class Observer:
         adapter = self._control_plane_reader.adapter
         if control_plane and adapter:
             events = read_machine_events(self.cluster, self.parameters.cluster_namespace, adapter, machines)
-            if self.reads_origins:
-                origins = read_origins(self._infrastructure_reader, adapter, control_plane, machines)
+            origins = read_origins(
+                self._infrastructure_reader, adapter, control_plane, machines, reads_configs=self.reads_configs
+            )
 
         machine_sets: list[rows.ParsedPool] = []
         deployments: list[rows.ParsedPool] = []

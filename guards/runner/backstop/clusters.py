@@ -122,8 +122,11 @@ class ClusterPass:
         # The record is read first. If it is the same afterwards, no run has begun or ended during the poll.
         stored_record = read_request_record(self.api, parameters)
         lease_state, holder = LeaseLock(self.api, self.clock, parameters).read_without_acquiring()
+        observer = Observer(
+            self.api, self.clock, parameters, shared_health_checks=self._health_checks, reads_configs=False
+        )
         try:
-            snapshot = Observer(self.api, self.clock, parameters, shared_health_checks=self._health_checks).poll()
+            snapshot = observer.poll()
         except NotFound:
             yield BackstopReport("does not exist")
             return

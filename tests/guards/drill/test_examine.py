@@ -55,12 +55,12 @@ def test_cluster_without_a_pending_change_passes_and_a_missing_receiver_is_not_t
     assert rows["cluster"].seen == "read default/homelab with 5 machines; gated"
 
 
-@pytest.mark.parametrize(("enforce", "result"), [("false", "good"), ("true", "bad")])
-def test_talos_configs_are_needed_only_in_enforce_mode(cluster: Simulation, enforce: str, result: str) -> None:
+@pytest.mark.parametrize("enforce", ["false", "true"])
+def test_drill_needs_no_talos_configs(cluster: Simulation, enforce: str) -> None:
     for verb in ("get", "list", "watch"):
         cluster.revoked_permissions.add((verb, "talosconfigs"))
     rows, _ = drill(cluster, enforce=enforce)
-    assert rows["cluster"].result == result
+    assert rows["cluster"].result == "good"
 
 
 @pytest.mark.parametrize(("error", "command"), [(Forbidden, "kubectl apply -k"), (Unreachable, "capi-rollout doctor")])

@@ -51,7 +51,7 @@ any_provider_rules = partial(
 
 
 def polled(machines: str) -> tuple[Any, ...]:
-    return *CONTROL_PLANES, TALOS_CONFIG, EVENT, infrastructure_kind(machines, INFRA_GROUP, "v1")
+    return *CONTROL_PLANES, EVENT, infrastructure_kind(machines, INFRA_GROUP, "v1")
 
 
 def table(*rules: RbacRule) -> Access:
@@ -91,7 +91,12 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
         ("capi-rollout-event-source", "default"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(any_provider_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(
+            *select_read_only_rules(
+                any_provider_rules(METAL, (), providers=(*CONTROL_PLANES, TALOS_CONFIG_TEMPLATE, EVENT))
+            ),
+            READS_PERMITS,
+        ),
     }
 
 
@@ -112,7 +117,12 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-event-source", "lab"): table(*EVENT_SOURCE_RULES),
         ("capi-rollout-sensor", "argo"): table(*SENSOR_RULES),
         ("capi-rollout-drill", "argo"): table(*DRILL_RULES),
-        ("capi-rollout-drill", "default"): table(*select_read_only_rules(any_provider_rules(METAL, ())), READS_PERMITS),
+        ("capi-rollout-drill", "default"): table(
+            *select_read_only_rules(
+                any_provider_rules(METAL, (), providers=(*CONTROL_PLANES, TALOS_CONFIG_TEMPLATE, EVENT))
+            ),
+            READS_PERMITS,
+        ),
         ("capi-rollout-drill", "lab"): table(
             *select_read_only_rules(any_provider_rules(DEV, (), providers=CONTROL_PLANES))
         ),
@@ -174,9 +184,9 @@ def test_machines_may_be_deleted_only_where_a_run_can_be_asked_to(enabled: bool,
     assert {role.namespace for role in deleting} == namespaces
 
 
-@pytest.mark.parametrize(("enforce", "drill"), [(True, {"drill"}), (False, set())])
+@pytest.mark.parametrize("enforce", [True, False])
 def test_security_page_names_the_accounts_that_read_talos_configs_and_no_other_account_may(
-    watch_site: Site, enforce: bool, drill: set[str]
+    watch_site: Site, enforce: bool
 ) -> None:
     document = watch_site.model_dump(by_alias=True)
     document |= {"enforce": enforce, "backstop": True, "serviceAccounts": ["guards", "submitter"]}
@@ -187,7 +197,7 @@ def test_security_page_names_the_accounts_that_read_talos_configs_and_no_other_a
         for account in role.service_account_names
         if any(TALOS_CONFIG.plural in rule.resources for rule in role.rules)
     }
-    assert readers == {"runner", "remediator", "backstop", "guards"} | drill
+    assert readers == {"runner", "remediator"}
     (disclosure,) = (line for line in (ROOT / "SECURITY.md").read_text().splitlines() if "| TalosConfigs" in line)
     assert [account for account in readers if f"`{account}`" not in disclosure] == []
 
@@ -224,7 +234,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
         *((kind, "list", "") for kind in ("machines", "machinesets", "machinedeployments", "machinehealthchecks")),
         *(
             (kind, verb, "")
-            for kind in ("taloscontrolplanes", "kubeadmcontrolplanes", "talosconfigs", "events", "metalmachines")
+            for kind in ("taloscontrolplanes", "kubeadmcontrolplanes", "events", "metalmachines")
             for verb in ("get", "list")
         ),
         ("metalmachines", "watch", ""),

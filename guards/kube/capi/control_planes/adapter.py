@@ -108,6 +108,8 @@ class ControlPlane:
     paused_object_name: str = ""  # `Kind name` of the control plane or its Cluster, if either is paused
     machine_events: Mapping[str, MachineEvent] | None = None
     """By Machine name, the Event that `Adapter.explaining_event` selects. None if Events cannot be read."""
+    has_configs: bool = True  # false if the machines' bootstrap configurations were not read
+    spec_changed_at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,6 +181,11 @@ class Adapter(ABC):
         if self.compares_origins:
             return (*self.kinds, self.bootstrap_template)
         return self.kinds
+
+    @property
+    def granted_to_readers(self) -> tuple[Kind, ...]:
+        """Return the kinds for an account that grants no permit. A TalosConfig's status has an admin key."""
+        return tuple(kind for kind in self.granted if kind != self.bootstrap)
 
     def explaining_event(self, machine: ControlPlaneMachine) -> str:
         """Return the `reason` of the Event that `assess` needs to explain this Machine's state, or ""."""

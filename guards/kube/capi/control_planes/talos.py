@@ -20,12 +20,15 @@ from guards.kube.capi.fingerprints import (
     talos_fingerprints,
 )
 from guards.kube.capi.templates import describe_mismatch, parse_reference
-from guards.kube.fields import get_dict, require_str
+from guards.kube.fields import get_dict, get_int, get_str, require_str
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 
 _CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
+_CONDITIONS_PATH = ("status", "conditions")
+_UP_TO_DATE = "MachinesSpecUpToDate"
+_ETCD_CONDITIONS = ("EtcdClusterHealthy", "EtcdClusterHealthyCondition")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,11 +54,16 @@ class TalosAdapter(Adapter):
             blocked_reason=control_plane_blocked_reason(control_plane),
             config=config,
             config_hash=hash_json(config.hash_by_field),
+            stale_reason=_why_condition_is_stale(control_plane),
+            rolling_out=get_condition(control_plane, _CONDITIONS_PATH, _UP_TO_DATE).status is Ready.FALSE,
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
         desired = control_plane.state
         outdated = {machine.name: tuple(_why_outdated(machine, desired)) for machine in control_plane.machines}
+        if not control_plane.has_configs:
+            return _assess_by_conditions(control_plane, outdated)
+
         empty_fields = _describe_empty_field_mismatches(control_plane)
         if not empty_fields:
             return Assessment(outdated)
@@ -89,8 +97,8 @@ TALOS = TalosAdapter(
 def _is_etcd_healthy(control_plane: Object) -> bool:
     """Return whether etcd's health is reported, and is True under each name that the condition has."""
     statuses = set()
-    for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
-        health = get_condition(control_plane, ("status", "conditions"), name)
+    for name in _ETCD_CONDITIONS:
+        health = get_condition(control_plane, _CONDITIONS_PATH, name)
         if health.is_present:
             statuses.add(health.status)
     return statuses == {Ready.TRUE}
@@ -103,7 +111,7 @@ def _health_problems(control_plane: Object) -> Iterator[str]:
     """
     for condition_type in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (condition_type, f"{condition_type}Condition"):
-            health = get_condition(control_plane, ("status", "conditions"), name)
+            health = get_condition(control_plane, _CONDITIONS_PATH, name)
             if health.status is Ready.FALSE:
                 yield f"{name} is False: {printable(health.message or health.reason, MAX_REASON_CHARS)}"
 
@@ -119,6 +127,48 @@ def _why_outdated(machine: ControlPlaneMachine, desired: ControlPlaneState) -> I
         yield f"infrastructure {describe_mismatch(machine.source_template, desired.infrastructure)}"
     if machine.config_hashes is not None and desired.config is not None:
         yield from talos_config_differences(machine.config_hashes, desired.config)
+
+
+def _why_condition_is_stale(control_plane: Object) -> str:
+    """Return why `MachinesSpecUpToDate` may not describe the present spec, or "".
+
+    The condition is absent until the first rollout. The provider sets it in the same pass as etcd's condition.
+    """
+    generation = get_int(control_plane, "metadata", "generation")
+    is_reconciled = any(get_condition(control_plane, _CONDITIONS_PATH, name).is_present for name in _ETCD_CONDITIONS)
+    if not is_reconciled or get_int(control_plane, "status", "observedGeneration") != generation:
+        return f"the provider has not yet compared its machines with generation {generation}"
+    if get_str(control_plane, "spec", "rolloutStrategy", "type") == "OnDelete":
+        return "the provider reports no outdated machines under the strategy OnDelete"
+
+    condition = get_condition(control_plane, _CONDITIONS_PATH, _UP_TO_DATE)
+    if condition.is_present and (
+        condition.status is Ready.UNKNOWN or condition.observed_generation not in (None, generation)
+    ):
+        return f"the provider has not updated {_UP_TO_DATE} for generation {generation}"
+    return ""
+
+
+def _assess_by_conditions(control_plane: ControlPlane, differences: dict[str, tuple[str, ...]]) -> Assessment:
+    """Assess the control plane without its TalosConfigs. `differences` are those of version and template.
+
+    Sidero Labs' provider reports only whether any machine is outdated. If nothing else explains that, the machines
+    that are older than the last change count as outdated. That is an estimate, so no permit may rest on it.
+    """
+    state = control_plane.state
+    staying = [machine for machine in control_plane.machines if not machine.deleting]
+    outdated = dict(differences)
+    for machine in staying:
+        if machine.condition("UpToDate").status is Ready.FALSE and not outdated[machine.name]:
+            outdated[machine.name] = ("UpToDate is False",)
+
+    if state.stale_reason:
+        return Assessment(outdated, unknown=(state.stale_reason,))
+    if state.rolling_out and not any(outdated[machine.name] for machine in staying):
+        changed_at = control_plane.spec_changed_at
+        older = [machine for machine in staying if changed_at and machine.created_at <= changed_at]
+        outdated |= {machine.name: (f"{_UP_TO_DATE} is False",) for machine in older or staying}
+    return Assessment(outdated)
 
 
 def _describe_empty_field_mismatches(control_plane: ControlPlane) -> str:

@@ -36,6 +36,12 @@ CASES = {
         None,
     ),
     "two fruitless runs": (seen(), recorded(origin=Origin.BACKSTOP, no_progress_run_count=1), None, None),
+    "two fruitless runs that the estimate hides": (
+        seen(),
+        recorded(origin=Origin.BACKSTOP, no_progress_run_count=2, outdated_count=9),
+        None,
+        None,
+    ),
     "a new control plane": (seen(generation=3), recorded(), None, None),
     "a new control plane outside the scope": (seen(generation=3), recorded(scope=WORKERS), WORKERS, WORKERS),
     "new workers": (seen(template="b"), recorded(), CP, "all"),

@@ -5,6 +5,7 @@ depends on the API version.
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 
@@ -105,6 +106,7 @@ def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
             infrastructure=Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
             config=config,
             config_hash=hash_json(config.hash_by_field),
+            stale_reason=ANY,
         ),
     )
 

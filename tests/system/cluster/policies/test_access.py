@@ -9,7 +9,7 @@ from hashlib import sha256
 
 import pytest
 
-from guards.kube.access import INFRA_GROUP, TALOS_CONFIG, TALOS_CONTROL_PLANE, infrastructure_kind
+from guards.kube.access import INFRA_GROUP, TALOS_CONTROL_PLANE, infrastructure_kind
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
     BACKSTOP_START_RULES,
@@ -37,7 +37,7 @@ RUNS, CLUSTERS = "rights-runs", "rights-clusters"
 """The namespaces for this module's Workflows and Clusters, separate from those that other tests use."""
 MACHINES = ((INFRA_GROUP, "devmachines"),)
 LEASES = (lease_name("homelab"),)
-POLLED = TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind("DevMachine", INFRA_GROUP, "v1beta2")
+POLLED = TALOS_CONTROL_PLANE, infrastructure_kind("DevMachine", INFRA_GROUP, "v1beta2")
 TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (RUNNER, CLUSTERS): cluster_rbac_rules(MACHINES, LEASES),
     (RUNNER, RUNS): RUN_RULES,
