@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from guards.core.checkpoint import with_history
+from guards.core.explain.held_workers import rejected_remediation_findings
 from guards.core.explain.stopped_pools import with_stop_warnings
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
@@ -46,6 +47,7 @@ from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import KNOBS, Parameters
+from guards.runner.backstop.releases import store_releases
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
@@ -130,6 +132,8 @@ class ClusterPass:
         except NotFound:
             yield BackstopReport("does not exist")
             return
+        if not runs and not holder:
+            store_releases(self.api, build_first_poll(snapshot, lease_state, parameters))
         if snapshot.cluster.deleting or not snapshot.cluster.control_plane_initialized:
             yield BackstopReport("is being created or deleted")
             return
@@ -152,7 +156,8 @@ class ClusterPass:
 
         if reminder := endless_override_notice(poll):
             yield self._send_if_due(poll, record, reminder)
-        for finding in self.services.find_expiring_credentials(poll):
+        held_workers = () if runs else rejected_remediation_findings(poll)  # a run announces them itself
+        for finding in (*held_workers, *self.services.find_expiring_credentials(poll)):
             worded = replace(finding, remedies=with_stop_warnings(poll, finding.remedies))
             notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(worded,))
             yield self._send_if_due(poll, record, notice)

@@ -5,7 +5,9 @@ from collections.abc import Callable
 from random import Random
 
 from guards.simulator import faults
+from guards.simulator.admission import is_remediation_due
 from guards.simulator.controllers import lifecycle
+from guards.simulator.controllers.health_checks import add_health_check
 from guards.simulator.records import MachineRecord, PoolRecord
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import ClockStep
@@ -171,12 +173,32 @@ class Disturber:
         return None
 
     def health_check(self, random: Random) -> str | None:
-        """Let a Node fail, and a MachineHealthCheck delete its Machine. It skips the workers of old MachineSets."""
+        """Let a Node fail under a MachineHealthCheck. The gate may hold it for a worker, but not for a member."""
         machine = self._machine(random, lambda m: self._spares_data(m) and (m.up_to_date or m.pool.name == "cp"))
-        if machine:
-            faults.not_ready(self.cluster, machine.name)
+        if machine is None:
+            return None
+        self._fail(machine, faults.not_ready)
+        if machine.pool.name == "cp":
             self._remediate(machine, random.uniform(30, 150))
-        return machine and f"{machine.name} fails its MachineHealthCheck"
+        else:
+            machine.labels["checked"] = machine.name
+            add_health_check(self.cluster, machine.name, {"checked": machine.name}, random.uniform(30, 150))
+            self.cluster.schedule_when(lambda: machine.deleted is not None, lambda: self._judge_remediation(machine))
+        return f"{machine.name} fails its MachineHealthCheck"
+
+    def _judge_remediation(self, machine: MachineRecord) -> None:
+        """A MachineHealthCheck may not wipe a worker while the copies of a machine that a run removed are missing."""
+        if not is_remediation_due(machine) or machine.name in self.recorder.deleted_by_hand:
+            return
+        self.recorder.deleted_by_hand.add(machine.name)  # like a person, it needs no permit
+        self.last_event = self.cluster.seconds
+        self.recorder.note(f"disturbance: remediation deletes {machine.name}")
+        state = self.recorder.history.states[-1]
+        permitted = {name for each in self.recorder.history.departures if each.permit for name in each.machines}
+        missing = {copy.lost_with for volume in state.volumes for copy in volume} & permitted
+        is_open = (self.cluster.admission.cached_revision.status or {}).get("overrides")
+        if state.checked and not is_open:  # without a check, a replacement closes before the rebuild ends
+            assert not missing, f"a MachineHealthCheck has deleted {machine.name} during the rebuild of {missing}"
 
     def lost_host(self, random: Random) -> str | None:
         """Let a server die for good. Usually its Machine is then deleted, and the successor finds no host."""

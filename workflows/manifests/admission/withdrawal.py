@@ -1,4 +1,4 @@
-"""The gate's rule for the backstop, which may take permissions away, but must not grant any.
+"""The gate's rule for the backstop, which may take permissions away, but must not grant a permit or an override.
 
 RBAC can only let it write the whole status of a RolloutPermit. `validations` explains the notation.
 """
@@ -14,8 +14,8 @@ _ONLY_WITHDRAWS = """\
   // A permit stays as it is, or is revoked. It stays listed, because a run must still reckon with a late write.
   && new.?permits.orValue([]).all(p, has(p.revokedAt) || p in old.?permits.orValue([]))
   && old.?permits.orValue([]).all(p, new.?permits.orValue([]).exists(kept, kept.uid == p.uid))
-  // The other fields hold machines, or decide what a run permits.
-  && (old.map(key, key) + new.map(key, key)).all(key, key in ['overrides', 'permits', 'overrideHistory']
+  // The other fields hold machines, or decide what a run permits. A release only ends the hold of a health check.
+  && (old.map(key, key) + new.map(key, key)).all(key, key in ['overrides', 'permits', 'overrideHistory', 'released']
     || key in old && key in new && old[key] == new[key])))"""
 
 
@@ -25,5 +25,5 @@ def build_validation(run_namespace: str) -> Manifest:
 // The backstop may only take permissions away.
 request.userInfo.username != 'system:serviceaccount:{run_namespace}:{BACKSTOP_NAME}'
 || request.kind.kind != '{ROLLOUT_PERMIT.name}' || {_ONLY_WITHDRAWS}"""
-    message = "the backstop may only remove overrides and revoke permits"
+    message = "the backstop may only remove overrides, revoke permits and release health checks"
     return {"expression": expression, "message": message, "reason": "Invalid"}
