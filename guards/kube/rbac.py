@@ -149,7 +149,7 @@ def backstop_rbac_rules(
 ) -> tuple[RbacRule, ...]:
     """Return the RBAC rules of the backstop in a namespace of Clusters.
 
-    It writes a RolloutPermit to withdraw permissions. The gate's admission policy rejects any other write by it.
+    It writes a RolloutPermit to withdraw permissions and release health checks. The gate rejects any other write.
     """
     rules = list(_BACKSTOP_RULES)
     for rule in rbac_rules_for(providers, _BACKSTOP_VERBS):

@@ -35,7 +35,10 @@ RARE = {
     "commit during a grant": (replace(SMALL, fast_controllers=False), Disturbance("config", "decision", 1, 0)),
     "blip at an approval": (replace(SMALL, approval="beforeWorkers"), Disturbance("blip", "approval", 1, 0)),
     "dead machine with skipForRepair": (REPAIRING, Disturbance("dead-machine", "start", 1, 5)),
-    "health check during the next replacement": (replace(SMALL, workers={"a": 3}, copies=3), Disturbance("health-check", "removal", 2, 0)),
+    "health check during the next replacement": (
+        replace(SMALL, workers={"a": 3}, copies=3),
+        Disturbance("health-check", "removal", 2, 0),
+    ),
     "dead machine during a rebuild": (REPAIRING, Disturbance("dead-machine", "ready", 1, 5)),
 }
 """Scenarios that random seeds rarely generate, by name, each with the disturbance to inject."""

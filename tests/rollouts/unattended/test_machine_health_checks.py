@@ -76,7 +76,9 @@ def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending
     assert site.removed == ["w-1", "w-2"]
     assert "[held-worker]" in cli(site, "explain")
     if ending != "outage of Argo":
-        assert any("[held-worker]" in page and "bring w-4 back" in page.lower() and DELETE in page for page in pages(site))
+        assert any(
+            "[held-worker]" in page and "bring w-4 back" in page.lower() and DELETE in page for page in pages(site)
+        )
 
 
 def test_failed_run_names_the_hold_without_a_backstop(install):
@@ -113,6 +115,14 @@ def test_rollout_finishes_once_a_person_has_deleted_the_worker(install):
     site.live(HOUR)
     assert not is_kept(site, "w-4")
     finish(site)
+
+
+def test_open_gate_lets_the_health_check_delete_the_worker(install):
+    site = with_dead_successor(install)
+    site.live(HOUR)
+    permit_edits.patch(site, overrides={"MachineDeployment/w": {"by": "ann", "reason": "test"}})
+    site.advance(60)
+    assert not is_kept(site, "w-4")
 
 
 def test_successor_that_was_never_ready_is_remediated(install):

@@ -419,6 +419,9 @@ _add(
         "healthy worker": Case(machine("healthy", ("MachineSet", "a"), node="failed"), Delete(), REPLACING),
         "permitted scale-down": Case(DEAD, Delete(), _replacing("dead") | _OWN_SET | LAST_COPY),
         "open pool": Case(DEAD, Delete(), LAST_COPY | OPEN_POOL),
+        "pool that is open until removed": Case(
+            DEAD, Delete(), LAST_COPY | override("MachineDeployment/workers", expiresAt=LATER, untilRemoved=True)
+        ),
         "open cluster": Case(DEAD, Delete(), LAST_COPY | OPEN_CLUSTER),
         "machine override": Case(DEAD, Delete(), LAST_COPY | override("Machine/dead")),
         "released pool": Case(DEAD, Delete(), LAST_COPY | {"released": ["MachineDeployment/workers"]}),

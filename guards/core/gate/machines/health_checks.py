@@ -7,7 +7,7 @@ Nor can it see that a hold has lost its purpose, because a pool is being deleted
 last run. A *release* says so. It leaves the records and the names as they are, and a run's next write replaces it.
 """
 
-from guards.core.gate.machines.accounting import gate_of, is_gate_open, usable_permits
+from guards.core.gate.machines.accounting import active_overrides, gate_of, usable_permits
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.last_copies import has_recovered
@@ -64,9 +64,14 @@ def held_workers(poll: Poll) -> list[Machine]:
         return []
 
     selected_names = {name for check in snapshot.machine_health_checks for name in check.machine_names}
+    open_targets = records.released_targets | {
+        f"{override.kind}/{override.name}"
+        for override in active_overrides(snapshot)
+        if override.expires_at is None or override.lasts_until_removed  # no other admits a DELETE
+    }
     held = []
     for pool in snapshot.pools_in_scope(Scope.WORKERS):
-        if is_gate_open(snapshot, pool) or records.released_targets & {cluster_target(poll), _pool_target(pool)}:
+        if pool.is_exempt or open_targets & {cluster_target(poll), _pool_target(pool)}:
             continue
         for worker in exclude_deleting(snapshot.machines_in_pool(pool)):
             # Cluster API remediates no worker of an outdated MachineSet, and none that is under maintenance.

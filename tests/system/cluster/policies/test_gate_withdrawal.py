@@ -33,8 +33,10 @@ WITHDRAWALS = {
     "remove an override": {"overrides": ENDLESS},
     "remove all overrides": {"overrides": None},
     "revoke a permit": {"permits": [GRANTED | {"revokedAt": THEN}, REVOKED]},
+    "release the health checks": {"released": ["Cluster/a"]},
 }
 GRANTS = {
+    "change the last copies": {"lastCopies": ["w-2"]},
     "add an override": {"overrides": EXPIRED | override("Cluster/a")["overrides"]},
     "extend an override": override("Machine/a", expiresAt=LATER, untilRemoved=True),
     "take the end from an override": override("Machine/a"),

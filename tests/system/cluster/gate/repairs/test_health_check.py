@@ -58,7 +58,9 @@ def test_successor_that_loses_power_during_the_next_replacement_is_not_deleted(n
     remedies = json.loads(explained)["remedies"]
     assert "held-worker" in explained
     assert remedies[0]["text"] == f"bring {successor} back"
-    lab.execute(next(each["command"] for each in remedies if f"delete machines.cluster.x-k8s.io {successor}" in each["command"]))
+    lab.execute(
+        next(each["command"] for each in remedies if f"delete machines.cluster.x-k8s.io {successor}" in each["command"])
+    )
     wait_for("its replacement", lambda: lab.available(WEB, 1) == 2)
     lab.finish(lab.submit("workers", "--acknowledge"))
 
