@@ -241,6 +241,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
         ("leases", "create", ""),
         *(("leases", verb, *HOMELAB) for verb in ("get", "update")),
         ("rolloutpermits", "get", *HOMELAB),
+        ("rolloutpermits/status", "update", *HOMELAB),
     }
     assert access["capi-rollout-backstop", "argo"] == {
         *((*workflows, verb) for verb in ("get", "list", "create")),
