@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
 STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 SHUTDOWN_TIMEOUT = 3.0
-"""Timeout in seconds for printing the status message and revoking permits after a signal.
+"""Timeout in seconds for printing the status message, revoking permits and recording a stop after a signal.
 
 Stdout may be a pipe without a reader, and the API server may not answer.
 """
@@ -50,9 +50,9 @@ def main(argv: list[str] | None = None) -> int:
         if journal is None:  # the signal arrived before the journal was created
             journal = _journal()
         code = _begin_shutdown(journal, number=interrupted.args[0])
-        from guards.start import revoke_after_signal
+        from guards.start import clean_up_after_signal
 
-        revoke_after_signal(argv)
+        clean_up_after_signal(argv)
         return code
     if isinstance(result, BaseException):
         raise result

@@ -18,6 +18,7 @@ from guards.kube.errors import NotConfigured
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters
+from guards.runner.requests import record_stop_after_signal
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.services import build_backstop_services, build_environment, build_probe_tools, build_receiver
@@ -47,17 +48,22 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         raise
 
 
-def revoke_after_signal(argv: list[str]) -> None:
-    """Try to revoke the run's permits when a signal stops the step, if `argv` names a step that grants permits.
+def clean_up_after_signal(argv: list[str]) -> None:
+    """Try to revoke the run's permits when a signal ends the step in `argv`, and to record a stop that has sent it.
 
     Otherwise the permits would stay valid, with no pod monitoring the cluster until Argo retries the step.
     """
     with suppress(BadInput):
         command = read_command(argv, os.environ)
         parameters = command.parameters
-        if command.subcommand in SCOPES and isinstance(parameters, Parameters) and grants_permits(parameters):
-            with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
+        if command.subcommand not in ("preflight", *_SUPERVISING_STEPS):
+            return
+        if not isinstance(parameters, Parameters) or not parameters.workflow_uid:
+            return
+        with closing(_client(command, threading.Event())) as client:  # the step's own client is stopped
+            if command.subcommand in SCOPES and grants_permits(parameters):
                 try_revoke(client, client, parameters, interrupted=True)
+            record_stop_after_signal(client, client, parameters)
 
 
 def _client(command: Command, stop: threading.Event) -> Client:

@@ -89,6 +89,8 @@ class Submission:
     uid: str
     origin: Origin
     created_at: datetime
+    started_at: datetime | None = None
+    """The Workflow's `status.startedAt`, which only Argo's Retry changes."""
     arguments: Mapping[str, str] = field(default_factory=dict)
     """The arguments that another run may repeat. They include no acknowledgement, and name no machine."""
 
@@ -127,7 +129,7 @@ class RequestRecord:
     If the run ends without its `report` step, this stays None until the end is noticed.
     """
     stopped_at: datetime | None = None
-    """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
+    """The time of the latest stop. It outlasts later requests, because older runs can be queued or retried."""
     stop: Stop = field(default_factory=Stop)
     pending_run_name: Annotated[str, stored_as("started")] = ""
     """The name of a run that the backstop has created, and that has not reached its preflight yet.
@@ -220,6 +222,11 @@ def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
     return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=Stop(scopes=SCOPES))
 
 
+def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
+    """Return whether a Workflow was created before the latest stop. Within one second, the stop counts as later."""
+    return record.stopped_at is not None and created_at <= record.stopped_at
+
+
 def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
     """End the stop of the pools in `scope`."""
     kept = tuple(stopped for stopped in record.stop.scopes if scope not in (Scope.ALL, stopped))
@@ -227,14 +234,14 @@ def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
 
 
 def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
-    """Record how the Workflow with the UID `run` has ended."""
-    if record.run_ending is Ending.STOPPED:
-        return record  # `stop` has recorded the exact time
-    if ending is Ending.STOPPED:
-        return with_stop(record, at)  # also before the run has recorded its request
-    if is_request_of_run(record, run):
-        return replace(record, run_ending=ending)
-    return record
+    """Record how the Workflow with the UID `run` has ended. For a stop, `at` is when a person asked for it."""
+    is_requested = is_request_of_run(record, run)
+    if ending is not Ending.STOPPED:
+        is_final = record.run_ending is Ending.STOPPED
+        return replace(record, run_ending=ending) if is_requested and not is_final else record
+    if predates_stop(record, at) and not (is_requested and record.run_ending is None):
+        return record  # this stop is recorded already, and a later run may have ended it
+    return with_stop(record, max(at, record.stopped_at or at))  # also before the run has recorded its request
 
 
 def is_request_of_run(record: RequestRecord, run: str) -> bool:

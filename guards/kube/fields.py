@@ -194,6 +194,23 @@ def _owns_spec(manager: Object) -> bool:
     return not get_str(manager, "subresource") and "f:spec" in get_dict(manager, "fieldsV1")
 
 
+def field_changed_at(obj: Object, *path: str) -> datetime | None:
+    """Return the latest time at which the field may have been set, according to the object's managedFields."""
+    managers = get_list(obj, "metadata", "managedFields")
+    times = (get_time(manager, "time") for manager in managers if _owns_field(get_dict(manager, "fieldsV1"), path))
+    return max((time for time in times if time is not None), default=None)
+
+
+def _owns_field(fields: Object, path: tuple[str, ...]) -> bool:
+    for name in path:
+        if f"f:{name}" not in fields:
+            return False
+        fields = get_dict(fields, f"f:{name}")
+        if not fields:
+            break  # an atomic parent is owned as a whole
+    return True
+
+
 def is_applied_by_argo_cd(obj: Object) -> bool:
     """Return whether Argo CD tracks the object, or has written to it."""
     managers = (get_str(manager, "manager") for manager in get_list(obj, "metadata", "managedFields"))

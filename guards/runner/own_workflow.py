@@ -24,10 +24,9 @@ from guards.kube.argo.run_status import (
     FINISH_CHECK_INTERVAL,
     finished_reason,
     is_suspended,
-    not_rolling_reason,
     not_running_reason,
-    stops_after_machine,
 )
+from guards.kube.argo.stops import not_rolling_reason, takes_no_machine
 from guards.kube.argo.unstarted import explain_unstarted_pods
 from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import ManagementCluster, Object
@@ -46,6 +45,8 @@ class OwnWorkflowReader:
     """Whether the last `with_workflow_state` failed, so that the Workflow may be suspended unnoticed."""
     has_step_ended: bool = False
     """Whether the last successful `with_workflow_state` found that Argo no longer runs this step."""
+    was_asked_to_stop: bool = False
+    """Whether the latest read, for whatever purpose, has found that the run may take no further machine."""
     _last_read: Object = field(default_factory=dict)
     _checked_at: datetime | None = None
     _queue_read_at: datetime | None = None
@@ -74,17 +75,12 @@ class OwnWorkflowReader:
         state = replace(
             poll.run_state.workflow,
             is_suspended=is_suspended(workflow),
-            is_stopping=stops_after_machine(workflow),
+            is_stopping=self.was_asked_to_stop,
             rounds_status=rounds_status,
         )
         if state == poll.run_state.workflow:
             return poll  # a new Poll would lose the results that are cached for this one
         return replace(poll, run_state=replace(poll.run_state, workflow=state))
-
-    @property
-    def was_asked_to_stop(self) -> bool:
-        """Whether the latest read, for whatever purpose, has found the run asked to stop after its machine."""
-        return bool(self._last_read) and stops_after_machine(self._last_read)
 
     def with_queued_runs(self, poll: Poll) -> Poll:
         """Return the poll with the runs that people have queued, if this run may have to make way for one."""
@@ -112,13 +108,15 @@ class OwnWorkflowReader:
 
     def require_rolling(self) -> None:
         """Raise PermitWithheld unless the step may start on another machine. A suspended or stopping run may not."""
-        reason = not_rolling_reason(self._fetch_workflow(), self.session.parameters, str(self.session.scope))
+        record = self.session.lock.request_record
+        reason = not_rolling_reason(self._fetch_workflow(), record, self.session.parameters, str(self.session.scope))
         if reason:
             raise PermitWithheld(reason)
 
     def _fetch_workflow(self) -> Object:
         parameters = self.session.parameters
         self._last_read = self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        self.was_asked_to_stop = takes_no_machine(self._last_read, self.session.lock.request_record)
         return self._last_read
 
     def _read_rounds_status(self, workflow: Object, poll: Poll) -> RoundsStatus:

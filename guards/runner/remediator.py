@@ -38,7 +38,7 @@ from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.run_status import not_rolling_reason
+from guards.kube.argo.stops import not_rolling_reason
 from guards.kube.capi.events import emit_remediation_event
 from guards.kube.capi.marks import recheck_before_remediation
 from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError
@@ -280,7 +280,8 @@ class RemediationExecutor:
             problem = self.session.not_held_reason or "the Lease has just been written by another process of this run"
             raise ActionWithheld(problem)
         workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if reason := not_rolling_reason(workflow, self.parameters, str(self.session.scope)):
+        record = self.session.lock.request_record
+        if reason := not_rolling_reason(workflow, record, self.parameters, str(self.session.scope)):
             raise ActionWithheld(reason)
         if recent_change := recheck_before_remediation(self.cluster, self.parameters, order.machine, pool):
             raise ActionWithheld(recent_change)

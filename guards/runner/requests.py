@@ -6,13 +6,14 @@ repeats an earlier request, and is *declined*. `guards.core.requests` decides, a
 """
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from guards.core.explain.other_runs import findings_with_start
 from guards.core.explain.stopped_pools import pools_held_by_stop
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import (
+    Ending,
     Origin,
     RequestRecord,
     is_request_of_run,
@@ -23,7 +24,8 @@ from guards.core.requests.admission import (
     decline_unrequested_run,
     record_admitted_run,
     record_declined_run,
-    refuse_run_of_older_workflow,
+    refuse_retried_run,
+    refuse_run_from_before_stop,
 )
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
@@ -39,6 +41,7 @@ from guards.kube.argo.backstop import (
 from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.stops import is_retried, is_shut_down, read_end_of_wait, read_stop_time
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
@@ -50,12 +53,14 @@ from guards.parameters import SCOPES, AutomaticRuns, Parameters
 from guards.shared.messages.sentences import format_failure
 from guards.shared.naming import SUBMITTED_BY, WORKFLOW_SUBMITTER_PREFIX, lease_name
 
+_MAX_CLOCK_ERROR = timedelta(seconds=5)  # between two estimates of the API server's time
 
-def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
+
+def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: LastRun | None) -> Result | None:
     """Record the run's request and return None, or return the result of a run that nobody has asked for."""
     parameters = poll.parameters
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if stops_after_machine(workflow) or _is_shut_down(workflow):
+    if stops_after_machine(workflow) or is_shut_down(workflow):
         return None  # a stopping run grants no permit, and recording its request would cancel the recorded stop
     if count_attempts(workflow, SCOPES):
         # The run was admitted earlier, and is back from a wait. If the Lease was deleted meanwhile, writing a new
@@ -73,9 +78,15 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
-        record = with_missed_ending(cluster, parameters, record, last_run)
+        now = _server_time(clock)
+        record = with_missed_ending(cluster, parameters, record, last_run, read_end_of_wait(workflow, now))
+        if is_retried(workflow, record):
+            result = refuse_retried_run(poll)
+            return record
         result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
-        result = result or refuse_run_of_older_workflow(poll, record, submission, submitter_created_at)
+        result = result or refuse_run_from_before_stop(poll, record, submission, submitter_created_at)
+        if record.stopped_at and record.stopped_at > now + _MAX_CLOCK_ERROR:
+            record = replace(record, stopped_at=now)  # the clock was set back, and must not refuse the next run too
         if result:
             return record_declined_run(poll, record, submission)
         return record_admitted_run(poll, record, submission)
@@ -97,11 +108,17 @@ def _read_submitter_creation_time(cluster: ManagementCluster, parameters: Parame
 
 
 def with_missed_ending(
-    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last_run: LastRun | None
+    cluster: ManagementCluster,
+    parameters: Parameters,
+    record: RequestRecord,
+    last_run: LastRun | None,
+    waited_until: datetime | None = None,
 ) -> RequestRecord:
     """Add the ending of a run that had no `report` step.
 
-    Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit.
+    Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit. Delete and Retry leave no
+    sign of how or when the run ended. That counts as a stop, since nothing shows that it was an accident. If the caller
+    is a run that has waited for the mutex, `waited_until` dates the stop, so that this run does not end it.
     """
     if last_run and not (record.cluster_uid or record.stopped_at):
         workflow = _find_workflow(cluster, parameters, last_run.workflow_name, last_run.run_uid)
@@ -115,12 +132,16 @@ def with_missed_ending(
         last_seen_at = last_run.recorded_at
 
     workflow = _find_workflow(cluster, parameters, submission.name, submission.uid)
-    if workflow is None:  # treat that as a deliberate stop, since nothing shows that it was an accident
-        return with_stop(record, _last_held_at(cluster, parameters, last_seen_at))
-    if not _has_ended(workflow):
-        return record
+    if workflow is None or is_retried(workflow, record):
+        last_held_at = _last_held_at(cluster, parameters, last_seen_at)
+        return with_ending(record, submission.uid, Ending.STOPPED, max(last_held_at, waited_until or last_held_at))
 
     ended_at = get_time(workflow, "status", "finishedAt") or last_seen_at
+    if get_str(workflow, "status", "phase") not in FINISHED_PHASES and not is_shut_down(workflow):
+        return record
+    if stopped_at := read_stop_time(workflow, default=ended_at):
+        return with_ending(record, submission.uid, Ending.STOPPED, stopped_at)
+
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
     return with_ending(record, submission.uid, classify_ending(workflow, result, last_run, ended_at), ended_at)
@@ -144,15 +165,6 @@ def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_
     return max(last_seen_at, renewed_at or last_seen_at)
 
 
-def _has_ended(workflow: Object) -> bool:
-    return get_str(workflow, "status", "phase") in FINISHED_PHASES or _is_shut_down(workflow)
-
-
-def _is_shut_down(workflow: Object) -> bool:
-    """Return whether somebody has stopped or terminated the Workflow."""
-    return bool(get_str(workflow, "spec", "shutdown"))
-
-
 def record_ending(
     cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result, last_run: LastRun | None
 ) -> str:
@@ -161,12 +173,31 @@ def record_ending(
 
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-        # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
-        if _is_shut_down(workflow) and _was_created_after_stop(workflow, record):
-            return with_stop(record, now)
+        if stopped_at := read_stop_time(workflow, default=now):
+            return with_ending(record, parameters.workflow_uid, Ending.STOPPED, stopped_at)
+        if is_retried(workflow, record):
+            return with_missed_ending(cluster, parameters, record, last_run, read_end_of_wait(workflow, now))
         return with_ending(record, parameters.workflow_uid, classify_ending(workflow, result, last_run, now), now)
 
     return _try_update_record(cluster, parameters, add_ending)
+
+
+def record_stop_after_signal(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
+    """Record the stop if Argo's Stop, Terminate or Delete has sent the signal, and not an eviction.
+
+    Terminate and Delete skip `report`, and Retry or Delete can remove their traces before anything else looks.
+    """
+
+    def add_stop(record: RequestRecord) -> RequestRecord:
+        workflow = _find_workflow(cluster, parameters, parameters.workflow_name, parameters.workflow_uid)
+        stopped_at = None
+        if workflow is not None:
+            stopped_at = read_stop_time(workflow, default=_server_time(clock))
+        elif is_request_of_run(record, parameters.workflow_uid) and record.run_ending in (None, Ending.STOPPED):
+            stopped_at = _server_time(clock)
+        return with_ending(record, parameters.workflow_uid, Ending.STOPPED, stopped_at) if stopped_at else record
+
+    _try_update_record(cluster, parameters, add_stop)
 
 
 def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, lease_state: LeaseState) -> Result:
@@ -184,10 +215,6 @@ def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, le
     start = predict_start(poll, record, lease_state, classify_deliberate_end(result) if is_requested else None)
     causes = findings_with_start(poll, start, result.causes)
     return replace(result, sentence=format_failure(causes, result.label), causes=causes)
-
-
-def _was_created_after_stop(workflow: Object, record: RequestRecord) -> bool:
-    return record.stopped_at is not None and creation_time(workflow) > record.stopped_at
 
 
 def record_failure_notified(

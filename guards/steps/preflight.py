@@ -110,7 +110,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
     """Record the run's request in the Lease. Return a result that ends the run if nobody has asked for it."""
-    return poller.call_with_retries(lambda: admit_run(environment.cluster, poll, lease_state.last_run))
+    admit = partial(admit_run, environment.cluster, environment.clock, poll, lease_state.last_run)
+    return poller.call_with_retries(admit)
 
 
 def _lift_stop(environment: Environment, poller: Poller, poll: Poll) -> None:

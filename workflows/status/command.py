@@ -224,23 +224,24 @@ def stop(
         typer.Option("--after-machine", help="Finish the current machine, and take no other. Also works after a stop."),
     ] = False,
 ) -> None:
-    """Stop a cluster's rollout: end its active run at once, and the automatic runs that are queued.
+    """Stop a cluster's rollout: end its active run at once, and the runs that are queued.
 
     The rollout stays held until you submit a run, and so does every later commit. In watch mode Cluster API keeps
     replacing machines.
     """
-    from workflows.status.stop import may_have_machine_to_finish, no_active_run_error, stop_after_machine, stop_now
+    from workflows.status import stop as stopping
 
     target = which.resolve_target()
     with which.connect() as client:
         situation = create_reader(client, target).poll()
         error = None
-        if after_machine and may_have_machine_to_finish(situation):
-            lines = stop_after_machine(client, situation)
+        if after_machine and stopping.may_have_machine_to_finish(situation):
+            lines = stopping.stop_after_machine(client, client, situation)
         else:
-            is_recorded, lines = stop_now(client, situation)
-            if situation.active_run is None:
-                error = no_active_run_error(situation, is_recorded=is_recorded)
+            is_recorded, lines = stopping.stop_now(client, client, situation)
+            if situation.active_run is None and not is_recorded:
+                error = stopping.nothing_stopped_error(situation)
+        stopping.wait_until_stop_is_past(client)
 
     for line in lines:
         typer.echo(with_invoked_name(line))

@@ -1,15 +1,15 @@
 """The `stop` command: record the stop, end the runs, and say what is left.
 
 Ending the active run is not enough to stop a rollout. A queued run would take over, and a repeated event or the
-backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the automatic runs
-in the queue are ended, and the active run is ended last. Runs that people have queued are left alone.
+backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the runs in the
+queue are ended, and the active run is ended last. A run that this misses finds the stop, and takes no machine.
 
 `stop --after-machine` instead annotates the run's Workflow, so that it finishes the current machine and takes no other.
 If no run has begun, as after a plain `stop`, a new run is started with the annotation already set.
 """
 
 from collections.abc import Iterator
-from contextlib import suppress
+from datetime import timedelta
 
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import plan
@@ -30,7 +30,7 @@ from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_dict, get_label
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
-from guards.kube.ports import ManagementCluster, Object
+from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Scope
 from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
@@ -49,37 +49,41 @@ from workflows.terminal.person import whoami
 from workflows.terminal.problem import CommandError
 
 _MAX_STEP_LENGTH = 500
+_SETTLE_TIME = timedelta(seconds=2)
+"""Timestamps have whole seconds, and the estimate of the API server's time can be one second ahead."""
 
 
-def stop_now(cluster: ManagementCluster, situation: Situation) -> tuple[bool, list[str]]:
+def stop_now(cluster: ManagementCluster, clock: Clock, situation: Situation) -> tuple[bool, list[str]]:
     """Stop the rollout at once. Return whether a stop was recorded, and the lines to print.
 
     This is not a generator: if printing failed on a closed pipe, the stop would be left half done.
     """
-    is_recorded, lines = _record_stop(cluster, situation)
-    automatic_runs = [run for run in situation.queued_runs if run not in situation.manually_queued_runs]
-    lines += _stop_queued_runs(cluster, situation, automatic_runs)
-    if situation.active_run:
-        outcome = _stop_run(cluster, situation.run_namespace, situation.active_run)
-        lines.append(f"{situation.active_run.name} {outcome}")
+    is_recorded, lines = _record_stop(cluster, clock, situation)
+    lines += _stop_runs(cluster, situation, is_recorded=is_recorded)
 
     if unfinished_steps := list_unfinished_steps(situation):
         lines.append("Left undone:")
         lines += [f"  - {printable(step, _MAX_STEP_LENGTH)}" for step in unfinished_steps]
-    if can_finish_machine(situation) and not situation.manually_queued_runs:
+    if can_finish_machine(situation):
         finish_command = cli_command("stop", situation, "--after-machine")
         lines += [f"To {FINISH_MACHINE_TEXT}:", f"  {finish_command}"]
     return is_recorded, [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
 
 
-def no_active_run_error(situation: Situation, *, is_recorded: bool) -> CommandError:
+def wait_until_stop_is_past(clock: Clock) -> None:
+    """Wait until a new run counts as created after the stop, so that a script can submit one at once."""
+    until = clock.now() + _SETTLE_TIME
+    while (seconds := (until - clock.now()).total_seconds()) > 0:
+        clock.wait(seconds)
+
+
+def nothing_stopped_error(situation: Situation) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
-    outcome = "but the stop is recorded" if is_recorded else "and this command has recorded no stop"
-    message = f"{cluster_name} has no active run to end, {outcome}. Next: {cli_command('status', situation)}"
-    return CommandError(Exit.REFUSED, message)
+    message = f"{cluster_name} has no active run to end, and this command has recorded no stop"
+    return CommandError(Exit.REFUSED, f"{message}. Next: {cli_command('status', situation)}")
 
 
-def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool, list[str]]:
+def _record_stop(cluster: ManagementCluster, clock: Clock, situation: Situation) -> tuple[bool, list[str]]:
     """Record the stop in the Lease. Return whether that worked, and the lines to print.
 
     A failure is printed instead of raised, so that the caller still ends the runs.
@@ -87,7 +91,8 @@ def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool
     snapshot = situation.poll.snapshot
 
     def add_stop(record: RequestRecord) -> RequestRecord:
-        return with_generation(with_stop(record, snapshot.server_time), snapshot)
+        # The snapshot's time is too early: a run may have been created while the cluster was read.
+        return with_generation(with_stop(record, clock.now() + clock.server_ahead()), snapshot)
 
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)
@@ -105,12 +110,23 @@ def _record_stop(cluster: ManagementCluster, situation: Situation) -> tuple[bool
     return True, ["The stop is recorded, so that neither a repeated event nor the backstop starts a run."]
 
 
-def _stop_queued_runs(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
-    """Stop these queued runs. Call this before stopping the active run, which would hand them the mutex."""
-    for run in runs:
-        with suppress(NotFound):
-            outcome = _stop_run(cluster, situation.run_namespace, run)
-            yield f"{run.name} {outcome}"
+def _stop_runs(
+    cluster: ManagementCluster, situation: Situation, *, is_recorded: bool, spared: Run | None = None
+) -> Iterator[str]:
+    """Stop the queued runs, and then the active one, which would otherwise hand them the mutex."""
+    for run in (*situation.queued_runs, situation.active_run):
+        if run is None or run is spared:
+            continue
+        try:
+            yield f"{run.name} {_stop_run(cluster, situation.run_namespace, run)}"
+        except NotFound:
+            yield f"{run.name} is gone"
+        except KubeError as error:
+            if not is_recorded:
+                raise
+            yield f"{run.name} could not be ended: {error}"
+            yield "The stop is recorded, so that run takes no further machine. To end it at once:"
+            yield f"  argo stop -n {situation.run_namespace} {run.name}"
 
 
 def _stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
@@ -147,11 +163,6 @@ def _stop_run(cluster: ManagementCluster, namespace: str, run: Run) -> str:
 def _advice_after_stop(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
     snapshot = situation.poll.snapshot
-    for run in situation.manually_queued_runs:
-        submitter = run.submitted_by or "a person"
-        yield f"{run.name}, which {submitter} has queued, will continue the rollout. To end it too:"
-        yield f"  argo terminate -n {situation.run_namespace} {run.name}"
-
     if not are_all_pools_gated(snapshot):
         if commands := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
@@ -174,7 +185,7 @@ def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
         yield gate_close_line
-    elif (needs_run or is_recorded) and not situation.manually_queued_runs:
+    elif needs_run or is_recorded:
         state = "The rollout is held, and so is every later commit" if is_recorded else "The rollout is held"
         if not needs_run and any(pool.is_exempt for pool in snapshot.pools):
             yield "The stop holds every later commit to a pool that is not exempt. To end it:"
@@ -207,7 +218,7 @@ def may_have_machine_to_finish(situation: Situation) -> bool:
     return run is not None and not run.queued_since
 
 
-def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
+def stop_after_machine(cluster: ManagementCluster, clock: Clock, situation: Situation) -> list[str]:
     """Ask the active run to stop after its machine, or start a run that only finishes it. Return the lines to print.
 
     Raises CommandError before anything is changed.
@@ -218,23 +229,25 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         if failures:
             raise _refusal_error(situation, f"a new run would be refused, because {failures[0].text}")
 
-    is_recorded, lines = _record_stop(cluster, situation)
-    automatic_runs = [queued for queued in situation.queued_runs if queued.origin.is_automatic]
-    lines += _stop_queued_runs(cluster, situation, automatic_runs)
-    if situation.active_run and situation.active_run is not run:
-        outcome = _stop_run(cluster, situation.run_namespace, situation.active_run)
-        lines.append(f"{situation.active_run.name} {outcome}")
-
-    if run:
-        update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, _with_stop_annotation)
-        name = run.name
+    is_recorded, lines = _record_stop(cluster, clock, situation)
+    lines += _stop_runs(cluster, situation, is_recorded=is_recorded, spared=run)
+    try:
+        if run:
+            update_with_retry(cluster, WORKFLOW, situation.run_namespace, run.name, _with_stop_annotation)
+        name = run.name if run else _start_finishing_run(cluster, situation)
+    except KubeError as error:
+        if not is_recorded:
+            raise
+        lines += [
+            f"The stop is recorded, but no run could be told to finish the current machine: {error}",
+            "To try again:",
+            f"  {cli_command('stop', situation, '--after-machine')}",
+        ]
     else:
-        name = _start_finishing_run(cluster, situation)
-
-    lines += [
-        f"{name} finishes the current machine, and takes no other. To follow it:",
-        f"  {cli_command('watch', situation)}",
-    ]
+        lines += [
+            f"{name} finishes the current machine, and takes no other. To follow it:",
+            f"  {cli_command('watch', situation)}",
+        ]
     return [*lines, *_advice_after_stop(situation, is_recorded=is_recorded)]
 
 

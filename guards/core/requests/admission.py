@@ -1,8 +1,9 @@
 """Decide whether anybody has asked for a run, before the run does anything, and record the answer.
 
-A run that a person submits is always admitted. A triggered run may stem from an event that was delivered twice or late,
-and must not restart a rollout that has failed or was stopped. So each generation of the control plane gets at most one
-triggered run. A run that the backstop (the periodic resync) has created is admitted only if nothing has changed since.
+A run that a person submits is admitted unless a stop came after it. A triggered run may stem from an event that was
+delivered twice or late, and must not restart a rollout that has failed or was stopped. So each generation of the
+control plane gets at most one triggered run. A run that the backstop (the periodic resync) has created is admitted only
+if nothing has changed since.
 
 A run is declined in one of two ways:
 
@@ -37,12 +38,13 @@ from guards.core.request_record import (
     fingerprint_specs,
     is_request_of_run,
     known_generation,
+    predates_stop,
     with_generation,
     with_request,
 )
 from guards.core.requests.baseline import is_before, with_baseline
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
-from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
+from guards.core.requests.stops import describe_stop, is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
@@ -128,7 +130,7 @@ def _predates_a_stop(control_plane: Pool, record: RequestRecord, run: Submission
     """Return whether the rollout was stopped after the control plane had changed or this run was created."""
     if record.stopped_at is None:
         return False
-    if run.created_at < record.stopped_at:
+    if predates_stop(record, run.created_at):
         return True
     return control_plane.spec_changed_at is not None and control_plane.spec_changed_at < record.stopped_at
 
@@ -155,23 +157,28 @@ def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecor
     return ""
 
 
-def refuse_run_of_older_workflow(
+def refuse_run_from_before_stop(
     poll: Poll, record: RequestRecord, run: Submission, submitter_created_at: datetime | None
 ) -> Result | None:
-    """Refuse a run that a user's Workflow has created after a stop, if that Workflow was started before the stop.
+    """Refuse a person's run that was asked for before the latest stop, even if it is a repair or has nothing to do.
 
-    Nobody has asked for the rollout since: the Workflow has only reached this cluster's turn, or repeats its step.
+    `submitter_created_at` is when the user's Workflow was started whose step has created the run. If that was before
+    the stop, nobody has asked for the rollout since: the Workflow has only reached this cluster's turn.
     """
-    if submitter_created_at is None or record.stopped_at is None:
+    if run.origin.is_automatic:
         return None
-    if not submitter_created_at <= record.stopped_at <= run.created_at:
+    if predates_stop(record, run.created_at):
+        why = "the rollout was stopped after this run had been submitted"
+    elif record.stop.scopes and submitter_created_at and predates_stop(record, submitter_created_at):
+        why = "the rollout was stopped after this run's Workflow had been started"
+    else:
         return None
-    if any(poll.parameters.covers(pool.scope) for pool in held_pools(poll, record)):
-        return _refused_result(poll, "stopped", describe_stop(poll, record))
-    if record.stop.scopes:
-        # Even a run with nothing to do would end the stop, and release a commit that has yet to be applied.
-        return _refused_result(poll, "stopped", "the rollout was stopped after this run's Workflow had been started")
-    return None
+    return _refused_result(poll, "stopped", why)
+
+
+def refuse_retried_run(poll: Poll) -> Result:
+    """Return the result of a run whose preflight Argo's Retry has repeated."""
+    return _refused_result(poll, "new-run", "Argo's Retry does not continue a rollout")
 
 
 def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | None:
@@ -190,7 +197,9 @@ def _superseded_result(poll: Poll, why: str) -> Result:
 
 
 def _refused_result(poll: Poll, rule: RuleId, why: str) -> Result:
-    remedy = new_run_remedy(commands.submit(poll), text="start a run if you want the rollout")
+    # In place of a retry, an ordinary run would end the stop and take every machine.
+    command = commands.submit_named_machines(poll) if poll.parameters.repair_machines else commands.submit(poll)
+    remedy = new_run_remedy(command, text="start a run if you want the rollout")
     result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(remedy,)), label=Decision.REFUSED.value)
     return replace(result, decision=Decision.REFUSED)
 

@@ -25,6 +25,7 @@ from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.nodes import FAILED_PHASES, list_executions, nodes_by_id, sort_by_start_time
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
 from guards.kube.argo.step_results import StepResult, read_steps
+from guards.kube.argo.stops import read_start_time
 from guards.kube.argo.suspensions import find_requested_approval
 from guards.kube.argo.synchronization import in_queue_since
 from guards.kube.errors import Malformed, NotFound, NotServed
@@ -116,7 +117,7 @@ def _needs_operator(workflow: Object, ended_at: datetime) -> bool:
         return True
 
     # At its deadline, Argo ends the pods with the same signal as an eviction.
-    started_at = get_time(workflow, "status", "startedAt")
+    started_at = read_start_time(workflow)
     time_limit = read_active_deadline(workflow)
     if not started_at or not time_limit:
         return False
@@ -177,6 +178,7 @@ def read_submission(workflow: Object, generation: str) -> Submission:
         uid=require_str(workflow, "metadata", "uid"),
         origin=read_origin(workflow, generation),
         created_at=creation_time(workflow),
+        started_at=read_start_time(workflow),
         arguments=arguments,
     )
 

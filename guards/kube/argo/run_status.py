@@ -57,13 +57,6 @@ def finished_reason(workflow: Object, uid: str) -> str:
     return reason
 
 
-def not_rolling_reason(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Return why this pod may not take a further machine down, or None if it may."""
-    if stops_after_machine(workflow):
-        return f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name} stops after the current machine"
-    return not_running_reason(workflow, parameters, step)
-
-
 def read_active_deadline(workflow: Object) -> timedelta:
     """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
     try:

@@ -13,7 +13,7 @@ store state. `confirm_unchanged` rereads the Lease before an action, and `releas
 from datetime import datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
-from guards.core.request_record import is_request_of_run
+from guards.core.request_record import RequestRecord, is_request_of_run
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
@@ -57,6 +57,7 @@ class LeaseLock:
         self.lost_reason: str | None = None  # why this run lost the Lease, if it has
         self._lease: Object | None = None  # the stored object, while this run holds it
         self._lease_state = LeaseState()
+        self._request_record: RequestRecord | None = None  # parsed on demand
         self.previous_state = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self.renewed_at: datetime | None = None
@@ -71,6 +72,16 @@ class LeaseLock:
     def lease_state(self) -> LeaseState:
         """Return the data stored in the Lease's annotations, as this object last read or wrote it."""
         return self._lease_state
+
+    @property
+    def request_record(self) -> RequestRecord:
+        """Return the record as this object last read it, or an empty one without the Lease. Raises Malformed.
+
+        If `stop` has changed it since, the next `write` or `confirm_unchanged` reads it again.
+        """
+        if self._request_record is None:
+            self._request_record = parse_request_record(self._lease) if self._lease else RequestRecord()
+        return self._request_record
 
     def acquire(self, *, first_pod: bool) -> str | None:
         """Try to acquire the Lease. Return None on success, otherwise the reason for the failure.
@@ -211,6 +222,7 @@ class LeaseLock:
         """Remember a Lease that this run holds, together with its parsed state."""
         self._lease_state = parse_lease_state(lease)  # first, so that an unreadable Lease does not count as held
         self._lease = lease
+        self._request_record = None
 
     def _reread(self) -> None:
         """Reread the Lease after a conflict or before an action. Raise `LeaseLost` if this run no longer holds it."""

@@ -122,7 +122,8 @@ class Terminal:
 
     def _cli(self, words: list[str]) -> Output:
         connection = patch("workflows.terminal.options.connect_management_cluster", lambda *_: nullcontext(self.client))
-        with connection, chdir(Path(__file__).parent):  # a folder without a config file
+        no_wait = patch("workflows.status.stop.wait_until_stop_is_past")  # the simulation stands still
+        with connection, no_wait, chdir(Path(__file__).parent):  # a folder without a config file
             result = CliRunner().invoke(_program(), words, catch_exceptions=False)
         return Output(result.exit_code, result.output.strip(), result.stdout)
 

@@ -148,7 +148,7 @@ def test_after_a_stop_one_new_run_finishes_the_hooks(has_ended):
     lab.run_created()
     assert_stopped(lab, "w-1")
     assert [call.ok for call in lab.called(AFTER)] == [True]
-    assert (lab.cli(AFTER_MACHINE).exit, len(lab.asked_to_stop)) == (3, 1)
+    assert (lab.cli(AFTER_MACHINE).exit, len(lab.asked_to_stop)) == (0, 1)
 
 
 def test_after_a_stop_the_freed_host_is_rebooted():

@@ -1,6 +1,8 @@
-"""A stop is recorded, ends the queued automatic runs, and is called a stop by every command."""
+"""A stop is recorded, ends the queued runs, and is called a stop by every command."""
 
 import json
+from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +18,7 @@ from tests.rollouts.stops.scenes import AFTER_MACHINE, WithHooks, in_the_first_m
 from tests.support.gate.builders import NOON
 from tests.support.hooks.argo import AFTER
 from tests.support.status.world import node, parameters
+from workflows.status.stop import wait_until_stop_is_past
 
 pytestmark = pytest.mark.thorough
 SUPERSEDED = ("Succeeded", node("preflight", "Succeeded", decision="superseded"), node("report", "Succeeded"))
@@ -44,7 +47,7 @@ def shut_down(lab: WithHooks, strategy: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["stop", AFTER_MACHINE])
-def test_record_comes_first_then_the_automatic_runs_then_the_active_one(command):
+def test_record_comes_first_then_the_queued_runs_then_the_active_one(command):
     lab = in_the_first_machine()
     lab.add_run("triggered", tcpGeneration="1")
     lab.add_run("continued", by=BACKSTOP_SUBMITTER)
@@ -55,11 +58,11 @@ def test_record_comes_first_then_the_automatic_runs_then_the_active_one(command)
     text = lab.cli(command, client).text
     assert (written[0], set(written[1:-1]), written[-1]) == (
         "capi-rollout-homelab",
-        {"triggered", "continued"},
+        {"triggered", "continued", "manual"},
         "run-1",
     )
-    assert [lab.shutdown_of(name) for name in ("triggered", "continued", "manual")] == ["Terminate", "Terminate", None]
-    assert "argo terminate -n argo manual" in text
+    assert [lab.shutdown_of(name) for name in ("triggered", "continued", "manual")] == ["Terminate"] * 3
+    assert "manual was removed from the queue" in text
     assert lab.request_record.run_ending is Ending.STOPPED
     rows = {line.split()[0]: line for line in lab.cli("runs").stdout.splitlines()}
     for name, starter in {"triggered": "a change", "continued": "the backstop", "manual": "alice"}.items():
@@ -94,7 +97,7 @@ def test_lost_pod_is_no_stop_until_a_person_says_so():
     end_with(lab, "pod deleted")
     assert [verb for verb in ("status", "explain", "runs", "report") if "stopped" in lab.cli(verb).text] == []
     lab.commit("cp")
-    assert lab.cli("stop").exit == 3
+    assert lab.cli("stop").exit == 0
     assert (lab.request_record.run_ending, lab.request_record.handled_generation) == (
         Ending.STOPPED,
         lab.control_plane.generation,
@@ -179,3 +182,27 @@ def test_command_that_continues_keeps_the_scope_of_the_stopped_run():
     lab.on_removal("cp-1", lab.after, 1, lab.lose_pod)
     lab.run(scope="control-plane")
     assert "--scope control-plane --watch" in lab.cli("stop").text
+
+
+@pytest.mark.parametrize("server_ahead", [-3600, 3600])
+def test_stop_is_dated_by_the_api_server_after_the_cluster_was_read(server_ahead):
+    lab = in_the_first_machine()
+    client = lab.client
+    client.now = lambda: lab.wall_clock() - timedelta(seconds=server_ahead)
+    client.server_ahead = lambda: timedelta(seconds=server_ahead)
+    get = client.get
+
+    def get_slowly(kind, *rest):
+        lab.advance(3 * (kind == LEASE))
+        return get(kind, *rest)
+
+    client.get = get_slowly
+    lab.cli("stop", client)
+    assert lab.request_record.stopped_at == lab.wall_clock().replace(microsecond=0)
+
+
+def test_stop_returns_only_when_a_new_run_would_be_later_even_if_a_watch_wakes_it():
+    waits = []
+    clock = SimpleNamespace(now=lambda: NOON + timedelta(seconds=len(waits) / 2), wait=waits.append)
+    wait_until_stop_is_past(clock)
+    assert waits == [2, 1.5, 1, 0.5]

@@ -2,11 +2,15 @@
 
 import copy
 import json
+import math
 
+from guards.core.verdict import Decision, Result
+from guards.exits import Exit
 from guards.kube.access import ARGO_GROUP, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.output.event_log import EventLog
 from guards.parameters import USER_PARAMETER_SPECS
-from guards.shared.naming import ENTRYPOINT, LOCK_NAMESPACE, WORKFLOW_TEMPLATE
+from guards.runner.requests import record_stop_after_signal
+from guards.shared.naming import ENTRYPOINT, LOCK_NAMESPACE, STOP_AFTER_MACHINE, WORKFLOW_TEMPLATE
 from guards.simulator import stored
 from tests.support.rollouts.lab import DAY, Lab
 from tests.support.rollouts.processes import Concurrent, Ended
@@ -35,6 +39,9 @@ class Workflow(WatchedRun):
         self.finished_at: float | None = None
         self.ending = ""
         """What ended the run from outside, if anything did."""
+        self.asked_to_stop_at = math.inf
+        self.retried_at: float | None = None
+        self._repeats_steps, self.keeps_preflight = True, False
         self.process = None
         self.is_abandoned = False
         """Whether Argo has stopped reconciling the Workflow, so that it starts no pod and writes no status."""
@@ -42,7 +49,7 @@ class Workflow(WatchedRun):
     def begin(self) -> None:
         self.started_at = self.cluster.seconds
         if self.cluster.can_pull:
-            self._spawn(self.execute)
+            self._spawn(self.execute if self.retried_at is None else self._execute_again)
         else:
             self._add(f"{self.name}[0].preflight", "Pod", "preflight", phase="Pending", message="ImagePullBackOff")
             self.publish()
@@ -70,7 +77,9 @@ class Workflow(WatchedRun):
         if self.is_abandoned:
             return
         argo, now = self.cluster, f"{self.cluster.now():%FT%TZ}"
-        status = self.record.body.setdefault("status", {"startedAt": now})
+        status = self.record.body.setdefault("status", {})
+        if phase != "Pending":
+            status.setdefault("startedAt", now)
         status |= {"phase": phase, "nodes": _Nodes(self.nodes)}
         status["storedWorkflowTemplateSpec"] = {"entrypoint": ENTRYPOINT}
         if phase in ("Pending", "Running"):
@@ -91,19 +100,86 @@ class Workflow(WatchedRun):
             self.process.resume()
         self.process = None
 
+    def note_write(self, *path: str) -> None:
+        """Date a person's write of a field, as the API server does."""
+        fields: dict = {}
+        for name in reversed(path):
+            fields = {f"f:{name}": fields}
+        entry = {"manager": path[-1], "time": f"{self.cluster.now():%FT%TZ}", "fieldsV1": fields}
+        self.record.body.setdefault("managedFields", []).append(entry)
+        self._note_stop()
+
+    def _note_stop(self) -> None:
+        self.asked_to_stop_at, self.cluster.stopped_at = self.cluster.seconds, self.cluster.now()
+
+    def shut_down(self, strategy: str) -> None:
+        if self.record.body["spec"].get("shutdown") != strategy:
+            self.record.body["spec"]["shutdown"] = strategy
+            self.note_write("spec", "shutdown")
+        self.send_sigterm()
+
+    def send_sigterm(self) -> None:
+        """Send SIGTERM to the step's pod, unless that is dead."""
+        if self.process and not self.process.has_ended and not self.path.endswith(".onExit"):
+            argo = self.cluster
+            outer, argo.caller = argo.caller, self.parameters
+            record_stop_after_signal(argo, argo, self.parameters)
+            argo.caller = outer
+
+    def retry(self, *, repeats_steps: bool = False) -> None:
+        """Do as Argo's `FormulateRetryWorkflow` does: clear the shutdown, restart the clock, and delete `onExit`.
+
+        Argo keeps a failed step if a later node has succeeded. With `repeats_steps`, it deletes the failed ones.
+        """
+        argo, body = self.cluster, self.record.body
+        assert body["status"]["phase"] in ("Failed", "Error")
+        body["spec"].pop("shutdown", None)
+        body["managedFields"] = [entry for entry in body.get("managedFields", ()) if entry["manager"] != "shutdown"]
+        kept = [node for node in self.nodes.values() if ".onExit" not in node["name"]]
+        kept = [node for node in kept if not repeats_steps or node["phase"] in ("Succeeded", "Skipped")]
+        self.nodes = {str(index): node for index, node in enumerate(kept)}
+        body["status"] = {"phase": "Running", "startedAt": f"{argo.now():%FT%TZ}", "nodes": _Nodes(self.nodes)}
+        self.record.labels |= {COMPLETED: "false", "workflows.argoproj.io/phase": "Running"}
+        self.hang()
+        self.keeps_preflight = any(
+            node["templateName"] == "preflight" and node["phase"] == "Succeeded" for node in kept
+        )
+        self.started_at, self.finished_at, self.is_abandoned = None, None, False
+        self.ending, self.retried_at, self._repeats_steps = "", argo.seconds, repeats_steps or not kept
+        argo.touch(self.record)
+        argo.after(1, argo.reconcile_workflows)
+
+    def _execute_again(self) -> None:
+        if self._repeats_steps:
+            self.execute()
+        else:
+            self.report = self._at(f"{self.name}.onExit", "report")
+            self.publish("Failed")
+
+    def _top_level(self, step: str):
+        """After a retry, a preflight that has succeeded is not repeated."""
+        if step == "preflight" and self.keeps_preflight:
+            return Result(Exit.DONE, "", Decision.ROLL)
+        return super()._top_level(step)
+
     def stop(self) -> None:
-        self.record.body["spec"]["shutdown"] = "Stop"
+        self.shut_down("Stop")
         self._end("stop", "Failed", "workflow shutdown with strategy:  Stop", has_report=True)
 
     def terminate(self) -> None:
-        self.record.body["spec"]["shutdown"] = "Terminate"
+        self.shut_down("Terminate")
         self._end("terminate", "Failed", "workflow shutdown with strategy:  Terminate", has_report=False)
 
     def delete(self) -> None:
+        argo = self.cluster
         if self.finished_at is None:
+            argo.remove(self.record)
+            self._note_stop()
+            self.send_sigterm()
             self._end("delete", "Failed", "", has_report=False)
         self.hang()  # the Workflow owns its pods
-        self.cluster.remove(self.record)
+        if argo.exists(self.record):
+            argo.remove(self.record)
 
     def lose_pod(self, how: str = "deleted", *, has_report: bool = True) -> None:
         """End the step after its last retry."""
@@ -160,6 +236,8 @@ class Argo(Concurrent, Lab):
         self.settings = settings
         """The cluster's parameters in the installed WorkflowTemplate."""
         self.argo_is_up, self.can_pull = True, True
+        self.stopped_at = None
+        """When a person last stopped anything."""
         self.client = "step"
         """Who makes the API requests."""
         super().__init__(**options)
@@ -184,7 +262,10 @@ class Argo(Concurrent, Lab):
         record = stored.create(self, WORKFLOW, "v1alpha1", "argo", body)
         record.body["generateName"] = body["metadata"].get("generateName")
         self.after(1, self.reconcile_workflows)
-        return Workflow(self, record, creator)
+        run = Workflow(self, record, creator)
+        if record.annotations.get(STOP_AFTER_MACHINE) == record.name:
+            run.note_write("metadata", "annotations", STOP_AFTER_MACHINE)
+        return run
 
     def reconcile_workflows(self) -> None:
         if not self.argo_is_up or not self.reachable:
@@ -215,7 +296,12 @@ class Argo(Concurrent, Lab):
         if kind.name != WORKFLOW.name:
             return super().update(kind, namespace, body)
         (run,) = (run for run in self.unfinished if run.name == body["metadata"]["name"])
-        run.record.annotations, run.record.body["spec"] = body["metadata"]["annotations"], body["spec"]
+        annotations, spec = body["metadata"]["annotations"], body["spec"]
+        if annotations.get(STOP_AFTER_MACHINE) != run.record.annotations.get(STOP_AFTER_MACHINE):
+            run.note_write("metadata", "annotations", STOP_AFTER_MACHINE)
+        if spec.get("shutdown") != run.record.body["spec"].get("shutdown"):
+            run.note_write("spec", "shutdown")
+        run.record.annotations, run.record.body["spec"] = annotations, spec
         self.touch(run.record)
         if shutdown := body["spec"].get("shutdown"):
             self.after(0, run.stop if shutdown == "Stop" else run.terminate)
@@ -240,4 +326,6 @@ class Argo(Concurrent, Lab):
         item = super()._render(record)
         if prefix := item.pop("generateName", None):  # the simulator stores no such metadata
             item["metadata"]["generateName"] = prefix
+        if managers := item.pop("managedFields", None):
+            item["metadata"]["managedFields"] = managers
         return item

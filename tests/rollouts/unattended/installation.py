@@ -194,7 +194,13 @@ class Installation(Argo):
 
     # People
 
+    def pause_after_a_stop(self) -> None:
+        """Nobody types a command within the second of a stop."""
+        if self.stopped_at and self.now() - self.stopped_at < timedelta(seconds=1):
+            self.advance(1)
+
     def submit(self, creator: str = "person", **arguments: str) -> Workflow:
+        self.pause_after_a_stop()
         self.note(f"{creator} submits {arguments}")
         is_person, prefix = creator == "person", naming.run_name_prefix("homelab")
         name = {"generateName": prefix} if is_person else {"name": f"{prefix}{self.latest_resource_version:010x}"}
@@ -205,6 +211,7 @@ class Installation(Argo):
         return self.add_workflow(body, creator)
 
     def resubmit(self, run: Workflow) -> Workflow:
+        self.pause_after_a_stop()
         self.note(f"resubmit {run.name}")
         labels = {key: value for key, value in run.record.labels.items() if "argoproj" not in key}
         labels["workflows.argoproj.io/resubmitted-from-workflow"] = run.name
@@ -213,6 +220,11 @@ class Installation(Argo):
         spec.pop("shutdown", None)
         body = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata, "spec": spec}
         return self.add_workflow(body, "person")
+
+    def retry(self, run: Workflow, *, repeats_steps: bool = False) -> None:
+        self.note(f"Retry of {run.name}, repeats its steps: {repeats_steps}")
+        self.referee.stops.retried()
+        run.retry(repeats_steps=repeats_steps)
 
     def stop(self, flags: str = "") -> str:
         """Run the real `capi-rollout stop`, and return its output."""
@@ -224,6 +236,7 @@ class Installation(Argo):
             self.client = "step"
         self.note(f"stop {flags}: {output}")
         if "Nothing was changed" not in output.text:
+            self.stopped_at = self.now()
             self.referee.stopped()
         return output.text
 

@@ -70,7 +70,7 @@ class RequestJudge:
         self.new_changes.add("cp")
 
     def stopped(self) -> None:
-        """`stop` withdraws all that was asked for, except by a person's queued run."""
+        """`stop` withdraws all that was asked for."""
         self._check_grants()
         self.request, self.has_new_commit = None, False
         self.allowed.clear()
@@ -83,6 +83,8 @@ class RequestJudge:
 
     def began(self, run) -> None:
         self.stops.began(run)
+        if run.retried_at is not None or (run.creator in PEOPLE and self.stops.is_older(run)):
+            return
         specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
         self.allowed[run.name] = {}
         if run.creator == "backstop":

@@ -18,6 +18,8 @@ class WithDaemonSet(WithWorkloads, Installation):
 
 def type_in(site, command: str) -> str:
     """Run the command without waiting for a run, and return its output on one line."""
+    if " submit " in command:
+        site.pause_after_a_stop()
     terminal = Terminal(site)
     terminal.client, site.client = site, "person"
     site.connection = SimpleNamespace(endpoint=SimpleNamespace(cert_file=None))  # `plan` reads the certificate
@@ -29,6 +31,7 @@ def type_in(site, command: str) -> str:
         site.client = "step"
     site.note(f"$ {command}\n{output.text}")
     if words[0] == "stop":
+        site.stopped_at = site.now()
         site.referee.stopped()
     return " ".join(output.text.split())
 

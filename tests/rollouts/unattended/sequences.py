@@ -6,13 +6,15 @@ from guards.simulator import faults
 from tests.rollouts.unattended.argo import LOST_PODS
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.news_judge import JudgedInstallation
+from tests.rollouts.unattended.stop_judges import has_passed_preflight
 from tests.support.rollouts.lab import DAY, HOUR
 
 EVENTS = []
 AFTER_A_STOP = (
     "scaling", "restore", "refused_submit", "repair", "retry", "stop_after_machine", "new_control_plane", "revert",
-    "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod",
+    "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod", "argo_retry",
 )  # fmt: skip
+STOPS_AT_RISK = ("stop_with_a_queue", "terminate_and_retry")
 NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
 
@@ -32,7 +34,7 @@ class Sequence:
 
     def play_after_a_stop(self) -> None:
         """Stop a rollout, go on with events that may or may not end the stop, and then change the control plane."""
-        stop = self.pick(("stop", "stop_command", "stop_between_runs", "stop_of_an_earlier_release"))
+        stop = self.pick(("stop", "stop_command", "stop_between_runs", "stop_of_an_earlier_release", *STOPS_AT_RISK))
         names = [stop, *(self.pick(AFTER_A_STOP) for _ in range(3)), self.pick(("scaling", "new_control_plane"))]
         self._play([getattr(Sequence, name) for name in names])
 
@@ -40,7 +42,7 @@ class Sequence:
         """Stop a rollout, and go on with all the events that only look like a request to continue, and two others."""
         names = [*NO_REQUEST_TO_GO_ON, self.pick(AFTER_A_STOP), self.pick(("submit", "submit_one_scope"))]
         self.random.shuffle(names)
-        self._play([getattr(Sequence, name) for name in (self.pick(("stop", "stop_command")), *names)])
+        self._play([getattr(Sequence, name) for name in (self.pick(("stop", "stop_command", *STOPS_AT_RISK)), *names)])
 
     def play(self, length: int = 6) -> None:
         self._play(self.pick(EVENTS) for _ in range(length))
@@ -239,6 +241,41 @@ class Sequence:
     @event
     def stop_command(self):
         self.interrupt(lambda _: self.site.stop(self.pick(("", "--after-machine"))))
+
+    @event
+    def stop_with_a_queue(self):
+        """Queue a person's run before a stop, and perhaps another after it."""
+        site = self.site
+
+        def queue_and_stop(run):
+            site.submit(
+                self.pick(("person", "workflow")), **self.pick(({}, {}, {"scope": "workers"}, {"repair": "true"}))
+            )
+            site.live(self.pick((0, 10)))
+            if site.active is run:
+                self.pick((site.stop, lambda: site.stop("--after-machine"), run.stop, run.terminate, run.delete))()
+            if self.pick((True, False, False)):
+                site.submit()
+
+        self.interrupt(queue_and_stop)
+
+    @event
+    def terminate_and_retry(self):
+        def press_both(run):
+            if self.pick((True, False)):
+                run.hang()  # the pod gets no signal
+            run.terminate()
+            self.site.live(self.pick((0, 5)))
+            self.site.retry(run, repeats_steps=self.pick((True, False)))
+
+        self.interrupt(press_both)
+
+    @event
+    def argo_retry(self):
+        runs = [run for run in self.site.runs if self.site.exists(run.record) and run.nodes]
+        if failed := [run for run in runs if run.record.body["status"]["phase"] in ("Failed", "Error")]:
+            run = self.pick(failed)
+            self.site.retry(run, repeats_steps=has_passed_preflight(run) and self.pick((True, False)))
 
     @event
     def stop_between_runs(self):

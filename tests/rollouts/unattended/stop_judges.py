@@ -7,7 +7,7 @@ PEOPLE = ("person", "workflow")
 STOPS = ("stop", "terminate", "delete")
 
 
-def _has_passed_preflight(run) -> bool:
+def has_passed_preflight(run) -> bool:
     return any(node["templateName"] == "preflight" and node["phase"] == "Succeeded" for node in run.nodes.values())
 
 
@@ -17,7 +17,7 @@ def _only_finishes_a_machine(run) -> bool:
 
 def _can_end_a_stop(run) -> bool:
     is_repair = run.parameters.repair or run.parameters.repair_machines
-    return run.creator in PEOPLE and not is_repair and not _only_finishes_a_machine(run)
+    return run.creator in PEOPLE and not is_repair and not _only_finishes_a_machine(run) and run.retried_at is None
 
 
 def _run_of(site, grant):
@@ -35,7 +35,8 @@ class StopJudge:
     2. A person's run that passes preflight ends the stop for its scope. It does for the other scope too, if nothing is
        outdated, pending or paused there.
     3. Commits, repairs, retries and `stop --after-machine` end none.
-    4. Nothing else is a stop, so no run fails with `[stopped]` unless there is one.
+    4. A run that was created before a stop ends none and takes no machine. Neither does one that Argo has retried.
+    5. Nothing else is a stop, so no run fails with `[stopped]` unless there is one.
     """
 
     def __init__(self, site) -> None:
@@ -45,31 +46,34 @@ class StopJudge:
         """Also those about which the rule says nothing, as after a Terminate during preflight."""
         self._run, self._may_end_stop = None, False
         self._possibly_stopped_at = -1.0
+        self._older_runs = set()
 
     def stopped(self) -> None:
         self.stopped_scopes, self.possibly_stopped_scopes = set(SCOPES), set(SCOPES)
         self._run = None
+        self._older_runs = set(self.site.runs)
 
     def forgot(self) -> None:
-        self.stopped_scopes = set()
+        self.stopped_scopes, self._older_runs = set(), set()
 
     def began(self, run) -> None:
         self.follow()
-        self._run, self._may_end_stop = run, _can_end_a_stop(run)
+        self._run, self._may_end_stop = run, _can_end_a_stop(run) and run not in self._older_runs
 
     def follow(self) -> None:
         """Notice that a person's run has passed preflight, and that somebody has ended a run in Argo."""
         run = self._run
         if self.possibly_stopped_scopes:
             self._possibly_stopped_at = self.site.seconds
-        if run and self._may_end_stop and _has_passed_preflight(run):
+        if run and self._may_end_stop and has_passed_preflight(run):
             self._may_end_stop = False
             for scope in SCOPES:
                 self._end_stop(run, scope)
         if run and run.ending in STOPS:
             self._run, self.possibly_stopped_scopes = None, set(SCOPES)
-            if _has_passed_preflight(run):
+            if has_passed_preflight(run):
                 self.stopped()
+                self._older_runs = {each for each in self.site.runs if each.created_at <= run.asked_to_stop_at}
 
     def _end_stop(self, run, scope) -> None:
         site = self.site
@@ -84,16 +88,28 @@ class StopJudge:
         if not may_be_pending:
             self.possibly_stopped_scopes.discard(scope)
 
+    def retried(self) -> None:
+        """If nothing had recorded how the run ended, that now counts as a stop."""
+        self.follow()
+        self.possibly_stopped_scopes = set(SCOPES)
+
+    def is_older(self, run) -> bool:
+        return run in self._older_runs
+
     def is_stopped(self, pool: str) -> bool:
         return self.site.pool(pool).scope in self.stopped_scopes
 
     def check(self, grant) -> None:
-        if not _is_repair(_run_of(self.site, grant), grant):
+        run = _run_of(self.site, grant)
+        assert run not in self._older_runs, f"{grant.machines} went for a run from before a stop"
+        assert run.retried_at is None, f"{grant.machines} went after Retry"
+        if not _is_repair(run, grant):
             assert not self.is_stopped(grant.pool.name), f"{grant.machines} went after a stop"
 
     def ended(self, run) -> None:
         """An event, or a Workflow of the user's, from the time of a stop may still be refused after its end."""
+        self.follow()
         if run.ending in STOPS and run.started_at is None:
             self.possibly_stopped_scopes = set(SCOPES)
-        if run.started_at is not None and not run.ending and "[stopped]" in run.sentence:
+        if run.started_at is not None and run.retried_at is None and not run.ending and "[stopped]" in run.sentence:
             assert self._possibly_stopped_at >= run.created_at, f"nobody has stopped anything: {run.sentence}"

@@ -79,10 +79,8 @@ def test_retry_announces_only_itself(install, fix):
         assert (settle(site).exit, site.converged) == (0, True)
 
 
-def test_stop_without_a_run_ends_with_the_recorded_stop(install):
-    last_line = install().stop().splitlines()[-1]
-    assert "has no active run to end" in last_line
-    assert "but the stop is recorded" in last_line
+def test_stop_without_a_run_says_that_it_is_recorded(install):
+    assert install().stop().startswith("The stop is recorded")
 
 
 def test_submit_promises_no_workers_while_the_control_plane_must_go_first(install):

@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Callable, Iterator
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -49,6 +50,7 @@ def _pauses_cost_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """Shorten the client's retry and coalescing delays to 10 ms. The real delays are tested with the client."""
     monkeypatch.setattr("guards.kube.api.watch.COALESCE_SECONDS", 0.01)
     monkeypatch.setattr("guards.kube.api.calls.backoff_seconds", lambda attempt: 0.01)
+    monkeypatch.setattr("workflows.status.stop._SETTLE_TIME", timedelta(0))
 
 
 @pytest.fixture

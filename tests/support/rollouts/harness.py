@@ -2,11 +2,13 @@
 
 import math
 from dataclasses import replace
+from datetime import timedelta
 from functools import partial
 from io import StringIO
 
 from guards.core.verdict import Result, Wait
 from guards.kube.argo.suspensions import build_suspend_node
+from guards.kube.lease.annotations import REQUEST_KEY
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
@@ -103,6 +105,14 @@ class Cluster(Simulation):
 
     def run(self, seconds: float = math.inf, **parameters: str) -> "Run":
         return Run(self, **parameters).execute(seconds)
+
+    def put_workflow(self, name, uid, phase="Running", nodes=None) -> None:
+        is_new = self.find("Workflow", name) is None
+        super().put_workflow(name, uid, phase, nodes)
+        if is_new and (lease := self.find("Lease", LEASE)):
+            workflow = self.find("Workflow", name)
+            if f'"stopped_at":"{workflow.created_at:%FT%TZ}"' in lease.annotations.get(REQUEST_KEY, ""):
+                workflow.created_at += timedelta(seconds=1)  # `stop` returns only after its second
 
     def wait(self, seconds):
         assert self.seconds - self.suspended_for < DEADLOCK, "the run never ends"

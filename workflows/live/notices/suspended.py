@@ -79,9 +79,7 @@ def delayed_work_notices(situation: Situation) -> Iterator[Insight]:
     queued_names = join_truncated(queued.name for queued in situation.queued_runs)
     message = f"{queued_names} cannot start while {run.name} waits for approval"
     impact = "Approve that run, or stop it."
-    commands = [cli_command("stop", situation)]
-    if not situation.manually_queued_runs:  # a run that a person has queued would take over after the stop
-        commands.append(submit_command(situation))
+    commands = [cli_command("stop", situation), submit_command(situation)]
     yield Insight(
         level=Level.WARNING,
         what=message,

@@ -9,7 +9,7 @@ from guards.core.requests.admission import (
     record_admitted_run,
     record_declined_run,
     refuse_outdated_backstop_run,
-    refuse_run_of_older_workflow,
+    refuse_run_from_before_stop,
 )
 from guards.core.requests.continuation import next_run_name
 from guards.parameters import Scope
@@ -161,7 +161,7 @@ def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
     )
 
 
-@pytest.mark.parametrize(("created", "is_declined"), [(-3601, True), (-3600, False)])
+@pytest.mark.parametrize(("created", "is_declined"), [(-3600, True), (-3599, False)])
 def test_stop_declines_only_a_run_that_was_created_before_it(created, is_declined):
     stopped = replace(OLDER, stopped_at=after(-3600))
     assert bool(verdict(record=stopped, run=replace(EVENT, created_at=after(created)))) is is_declined
@@ -173,7 +173,7 @@ def test_stop_declines_only_a_run_that_was_created_before_it(created, is_decline
         (-90, -30, Scope.ALL, True),
         (-60, -60, Scope.ALL, True),
         (-59, -30, Scope.ALL, False),
-        (-90, -61, Scope.ALL, False),
+        (-90, -61, Scope.ALL, True),
         (-90, -30, CP, True),
     ],
 )
@@ -181,7 +181,15 @@ def test_a_workflow_from_before_a_stop_starts_no_run(workflow_created, run_creat
     state = seen("w-1")
     stopped = with_stop(recorded(), after(-60))
     run = submission(Origin.OWN_WORKFLOW, "child", age=-run_created)
-    result = refuse_run_of_older_workflow(polled(state, scope=scope), stopped, run, after(workflow_created))
+    result = refuse_run_from_before_stop(polled(state, scope=scope), stopped, run, after(workflow_created))
+    assert (result and result.findings[0].rule) == ("stopped" if is_refused else None)
+
+
+@pytest.mark.parametrize("origin", [Origin.PERSON, Origin.OWN_WORKFLOW])
+@pytest.mark.parametrize(("age", "is_refused"), [(61, True), (60, True), (59, False)])
+def test_a_run_from_before_a_stop_or_from_its_second_is_refused(origin, age, is_refused):
+    stopped = with_stop(recorded(), after(-59.5))
+    result = refuse_run_from_before_stop(polled(), stopped, submission(origin, "queued", age=age), None)
     assert (result and result.findings[0].rule) == ("stopped" if is_refused else None)
 
 

@@ -51,14 +51,21 @@ def test_rollout_completes_if_the_steps_pod_is_killed_after_a_permit_is_granted_
     assert (lab.available(pool, 1), lab.seen.most_outstanding) == (3, 1)
 
 
-def test_step_revokes_its_unused_permit_when_its_workflow_is_deleted(new_lab: NewLab) -> None:
+def test_no_queued_run_takes_over_from_a_stopped_or_deleted_one(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 2})
     with permits_unused(lab):
         lab.commit(1, WEB)
-        run = lab.submit("workers")
-        lab.until(run, "a permit", lambda: lab.seen.outstanding)
-        lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
-        wait_for("the revocation", lambda: not lab.seen.outstanding)
+        stopped, queued = lab.submit("workers"), lab.submit("workers")
+        lab.until(stopped, "a permit", lambda: lab.seen.outstanding)
+        lab.cli("stop")
+        deleted, refused = lab.submit("workers"), lab.submit("workers")  # these come after the stop, and must queue
+        assert stopped.ended().phase == "Failed"
+        assert queued.ended().nodes("preflight") == []
+
+        lab.until(deleted, "a permit", lambda: lab.seen.outstanding and lab.seen.status["run"].endswith(deleted.name))
+        lab.argo("delete", deleted)
+        wait_for("the step's revocation", lambda: not lab.seen.outstanding)
+        lab.finish(refused, 3, "stopped")
     lab.assert_held()
     assert lab.seen.departures == []
 

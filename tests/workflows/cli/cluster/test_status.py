@@ -182,8 +182,8 @@ def test_stop_command_terminates_a_run_that_has_not_started_and_gracefully_stops
 
 
 @pytest.mark.thorough
-def test_stop_without_a_run_exits_with_code_3(on: Type) -> None:
-    assert on("stop").exit_code == 3
+def test_stop_without_a_run_succeeds_because_it_is_recorded(on: Type) -> None:
+    assert on("stop").exit_code == 0
 
 
 @pytest.mark.thorough
