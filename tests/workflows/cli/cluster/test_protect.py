@@ -11,11 +11,13 @@ from typing import Any
 import pytest
 import yaml
 
+from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from tests.support.cli.doctor import BINDING, STATUS, Change, problems, reply
 from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
 from workflows.manifests.admission.objects import PERMITS_FILE, POLICY_FILE, build_gate_files
+from workflows.manifests.admission.protection import BUDGET_LABEL
 from workflows.site import Site, SiteError, load
 
 POLICY = "ValidatingAdmissionPolicy"
@@ -41,7 +43,7 @@ def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have
         build_gate_files(site(tmp_path, *clusters, **keys, **more)) for more in ({"protect": False}, {})
     )
     assert not re.search("capi-rollout.protect", json.dumps(plain))
-    assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if each not in plain[POLICY_FILE]] == [
+    assert [each["metadata"]["name"] for each in protected[POLICY_FILE] if "protect" in each["metadata"]["name"]] == [
         "capi-rollout-protect.default",
         "capi-rollout-protect-scale.default",
         "capi-rollout-protect-cluster.default",
@@ -58,7 +60,7 @@ def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_i
 ) -> None:
     site(folder, enforce=True, protect=True)
     assert run("export").exit_code == 0
-    site(folder, enforce=True)
+    site(folder, protect=False)
     assert "delete validatingadmissionpolicybinding capi-rollout-protect.default.homelab" in run("export").output
 
 
@@ -111,15 +113,17 @@ def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
 def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
     doctor: Run, cluster: Installation, folder: Path
 ) -> None:
-    site(folder, enforce=True)
+    site(folder, protect=False)
     assert len(problems(doctor, "protect")[1]) == 1, "the RolloutPermit still has the label"
-    del cluster.the("RolloutPermit", "")["metadata"]["labels"]["capi-rollout/protect"]
+    metadata = cluster.the("RolloutPermit", "")["metadata"]
+    del metadata["labels"][BUDGET_LABEL], metadata["labels"][SCALE_DOWN_STEP_LABEL]
+    del metadata["annotations"][HELD_POOLS_ANNOTATION]
     (row,) = (each for each in json.loads(doctor("-o", "json").stdout)["checks"] if each["check"] == "protect")
     assert row["result"] == "good"
-    assert "protect: true would reject that" in row["seen"]
+    assert "protect: false" in row["seen"]
 
 
 @pytest.mark.thorough
 def test_doctor_reports_leftover_protect_policy_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
-    site(folder)
+    site(folder, enforce=False)
     assert any("capi-rollout-protect.default.homelab" in row for row in problems(doctor, "gate-leftovers")[1])

@@ -95,7 +95,7 @@ def test_only_a_strict_clusters_namespace_that_can_be_deleted_gets_a_policy_and_
 def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run, folder: Path) -> None:
     site(folder, {"namespace": "lab"}, **STRICT)
     assert run("export").exit_code == 0
-    site(folder, {"namespace": "lab"}, enforce=True, protect=True)
+    site(folder, {"namespace": "lab"}, protect=False)
     printed = run("export").output
     for name in (deletion.policy_name("lab"), namespaces.policy_name("lab")):
         assert f"delete validatingadmissionpolicybinding {name}\n" in printed
