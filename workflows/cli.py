@@ -69,7 +69,7 @@ def _print_version(is_requested: bool) -> None:
 @app.callback(
     epilog=f"""\b
 examples:
-  capi-rollout rehearse healthy --enforce  simulate a rollout, offline
+  capi-rollout rehearse healthy            simulate a rollout, offline
   capi-rollout install                     gate the current context's clusters
   capi-rollout export                      write overlay/ from rollout.yaml
   capi-rollout verify .                    validate your manifests offline

@@ -107,11 +107,11 @@ def describe_safeguard_needs(site: Site) -> Iterator[str]:
     reads_workload_cluster = preconditions.local_volumes or preconditions.workloads or preconditions.disruption_budgets
     if any(reads_workload_cluster or cluster_storage_entries(site, cluster) for cluster in site.enforced):
         yield CONNECT_NOTE
-    if any(_holds_hosts_without_bmc(site, cluster) for cluster in site.enforced):
+    if any(holds_hosts_without_bmc(site, cluster) for cluster in site.enforced):
         yield NO_BMC_NOTE
 
 
-def _holds_hosts_without_bmc(site: Site, cluster: Cluster) -> bool:
+def holds_hosts_without_bmc(site: Site, cluster: Cluster) -> bool:
     waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
     has_chosen = site.reboots_hosts(cluster) or is_waived(waivers, "host-power", "*")
     return cluster.uses_sidero and site.preconditions.hosts and not has_chosen

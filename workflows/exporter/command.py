@@ -94,6 +94,7 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
 
 def _print_notes(exported: "Exported", config: "Site") -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
+    from workflows.exporter.overlay import OVERLAY_ROOT
     from workflows.exporter.replacement_notes import new_pool_notes
     from workflows.exporter.upgrade_notes import is_upgrade
     from workflows.safeguards import describe_disabled_safeguards, describe_safeguard_needs
@@ -103,8 +104,10 @@ def _print_notes(exported: "Exported", config: "Site") -> None:
     for note in (exported.validation, *exported.not_checked, exported.placeholder):
         if note:
             print_message(note)
-    # The needs are news only if the config has changed, and the notes on an upgrade have them already.
-    has_new_needs = exported.changes and not is_upgrade(exported.changes)
+    # The needs are news only if more than the pools has changed, and the notes on an upgrade have them already.
+    pool_folders = {OVERLAY_ROOT / cluster.overlay for cluster in config.clusters if cluster.overlay}
+    changes_installation = any(change.path.parent not in pool_folders for change in exported.changes)
+    has_new_needs = changes_installation and not is_upgrade(exported.changes)
     needs = describe_safeguard_needs(config) if has_new_needs else ()
     for note in (*needs, *describe_disabled_safeguards(config)):
         print_message(note)

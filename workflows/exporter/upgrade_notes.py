@@ -13,6 +13,7 @@ from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION
 from workflows.exporter.changes import Change
 from workflows.exporter.gate_notes import HEALTH_PATCH_NOTE
 from workflows.manifests.argo.talosctl import sidecar_image
+from workflows.safeguards import holds_hosts_without_bmc
 from workflows.site import Cluster, Site
 from workflows.yamls.header import TEMPLATE_PATH
 
@@ -70,13 +71,14 @@ def _describe_gains(site: Site) -> Iterator[str]:
     protected = [cluster for cluster in site.clusters if site.protects(cluster)]
     if "protect" not in given and any(cluster.protect is None for cluster in protected):
         yield "strict protection against deleting a Cluster or a pool, and large scale-downs (`protect: false`)"
-    elif protected:
+    elif protected and site.has_protect_true:
         yield "one level of protection: `protect: true` means strict, which also protects the Cluster itself"
 
-    if site.enforced and "try_hooks" not in given:
+    if site.has_hooks and "try_hooks" not in given:
         yield "a trial start of each hook before the first machine goes (`tryHooks: false`)"
     if keys := _new_preconditions(site):
-        yield f"the preconditions {', '.join(keys)} (`preconditions: {{NAME: false}}`)"
+        noun, name = ("precondition", keys[0]) if len(keys) == 1 else ("preconditions", "NAME")
+        yield f"the {noun} {', '.join(keys)} (`preconditions: {{{name}: false}}`)"
     if site.backstop is None:
         action = "starts missed runs, and continues interrupted ones"
         if site.backstop_mode == "notify":
@@ -95,6 +97,8 @@ def _describe_needs(site: Site) -> Iterator[str]:
             "new rights in each workload cluster, also in one that is connected: `capi-rollout connect`, which "
             f"`install` includes (or set {', '.join(connected)} to false)"
         )
+    if "allVolumes" in keys:
+        yield "an entry in `storage` or `volumes` for every volume, as `doctor` proposes (or set allVolumes to false)"
     if "nodeTest" in keys:
         image = site.preconditions.node_test_image
         yield f"the image {image} on the workload cluster's Nodes (or name a mirror in nodeTest, or set it to false)"
@@ -102,10 +106,10 @@ def _describe_needs(site: Site) -> Iterator[str]:
         yield f"the image {sidecar_image(site)} for the step pods (or name a mirror in talosctl, or set it to false)"
     if "images" in keys:
         yield "access from the step pods to the registries of the machines' images (or set images to false)"
-    if "hosts" in keys and any(cluster.uses_sidero for cluster in site.enforced):
+    if "hosts" in keys and any(holds_hosts_without_bmc(site, cluster) for cluster in site.enforced):
         yield (
             "for Sidero hosts without a BMC, `hosts.rebootFreed` with a Talos credential (or add host-power to "
             "preconditions.waive, and reboot them by hand: docs/hosts.md)"
         )
-    if _newly_gated(site):
-        yield "the RolloutPermit CRD before the other manifests, which `install`, Argo CD and Flux ensure"
+    if _newly_gated(site) and site.backstop_mode != "all":
+        yield "`capi-rollout submit` after each commit that changes only workers (or set `backstop: all`)"

@@ -95,5 +95,18 @@ def test_export_prints_them_beside_its_output(config: Any, expected: str, tmp_pa
     assert (expected in result.stderr, expected in result.stdout) == (True, False)
 
 
+@pytest.mark.thorough
+def test_export_repeats_the_needs_for_a_new_cluster_but_not_for_a_changed_pool(tmp_path: Path) -> None:
+    def names_needs(config: Any) -> bool:
+        (path := tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))
+        result = CliRunner().invoke(app, ["export", "--site", str(path)])
+        assert (result.exit_code, "written" in result.stderr) == (0, True)
+        return "connect` once" in result.stderr
+
+    upgraded = EXAMPLE | {"defaults": EXAMPLE["defaults"] | {"version": "v1.36.2"}}
+    extended = upgraded | {"clusters": [*EXAMPLE["clusters"], DOCKER]}
+    assert [names_needs(config) for config in (EXAMPLE, upgraded, extended)] == [True, False, True]
+
+
 def test_homelab_example_has_every_safeguard_too() -> None:
     assert list(describe_disabled_safeguards(Site.load(ROOT / "examples/homelab/rollout.yaml"))) == []

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION
+from workflows.exporter.upgrade_notes import describe_upgrade
 from workflows.install import manifests
 from workflows.manifests.argocd import PATCH_COMMAND
 from workflows.site import load
@@ -20,8 +21,9 @@ CONFIG = {
     "clusters": [{"name": "homelab", "infrastructure": SIDERO}],
 }
 NEWS = "you gain"
-GAINS = ("enforce: false", "protect: false", "tryHooks: false", "backstop: false", "disruptionBudgets", "stop")
-NEEDS = ("capi-rollout connect", "registries", "siderolabs/talosctl", "library/python", "CRD", "host-power")
+GAINS = ("enforce: false", "protect: false", "backstop: false", "disruptionBudgets", "stop")
+NEEDS = ("capi-rollout connect", "registries", "siderolabs/talosctl", "library/python", "host-power", "`volumes`")
+HOOKS = {"afterMachine": [{"name": "mine", "templateRef": {"name": "mine", "template": "main"}}]}
 
 
 def configure(**keys):
@@ -45,7 +47,7 @@ def test_export_lists_gains_and_needs_until_it_has_written_the_overlay(run, clus
 
     output = run("export").stderr
     assert [part for part in (*GAINS, *NEEDS, "reboot-delete") if part not in output] == []
-    assert [output.count(part) for part in (NEWS, PATCH_COMMAND, "capi-rollout connect")] == [1, 1, 1]
+    assert [output.count(part) for part in (NEWS, PATCH_COMMAND, "capi-rollout connect", "CRD")] == [1, 1, 1, 1]
 
     assert "connect" not in run("export").stderr
     configure(soak="10m")
@@ -76,12 +78,35 @@ def test_first_export_gains_nothing_but_names_the_health_patch(run, cluster):
 
 
 def test_keys_that_the_file_sets_are_no_gain(run, cluster):
-    export_without_safe_defaults(run, enforce=True, tryHooks=False, preconditions={"images": True, "nodeTest": False})
+    export_without_safe_defaults(
+        run, enforce=True, tryHooks=False, hooks=HOOKS, preconditions={"images": True, "nodeTest": False}
+    )
     output = run("export").stderr
     assert "disruptionBudgets" in output
     assert [
         part for part in ("enforce: false", "tryHooks: false", "registries", "library/python") if part in output
     ] == []
+
+
+@pytest.mark.parametrize(
+    ("keys", "part", "is_said"),
+    [
+        ({"protect": True}, "`protect: true`", True),
+        ({"protect": False, "clusters": [{"name": "homelab", "protect": True}]}, "`protect: true`", True),
+        ({"protect": "strict"}, "protect", False),
+        ({"hooks": HOOKS}, "tryHooks", True),
+        ({}, "tryHooks", False),
+        ({"hosts": {"rebootFreed": True}}, "without a BMC", False),
+        ({"preconditions": {"waive": ["host-power"]}}, "without a BMC", False),
+        ({"preconditions": {"allVolumes": False}}, "`volumes`", False),
+        ({}, "only workers", True),
+        ({"enforce": True}, "only workers", False),
+        ({"backstop": "all"}, "only workers", False),
+    ],
+)
+def test_notes_say_only_what_is_true_of_the_file(keys, part, is_said, tmp_path):
+    (path := tmp_path / "rollout.yaml").write_text(yaml.safe_dump(CONFIG | keys))
+    assert (part in "".join(describe_upgrade(load(path)))) is is_said
 
 
 def test_watch_mode_without_a_backstop_gains_nothing(run, cluster):
