@@ -300,6 +300,8 @@ class Pool:
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     spec_changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown."""
+    rolling_out_since: datetime | None = field(default=None, compare=False)
+    """Since when a control plane has reported outdated machines. Unlike `spec_changed_at`, no label moves it."""
     is_applied_by_argo_cd: bool = field(default=False, compare=False)  # only for a MachineDeployment; for advice
     pending_template_fingerprint: str = ""
     """What `template_fingerprint` becomes with the version of the pending upgrade. Empty if none is pending."""

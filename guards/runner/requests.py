@@ -25,6 +25,7 @@ from guards.core.requests.admission import (
     record_declined_run,
     refuse_run_of_older_workflow,
 )
+from guards.core.requests.baseline import with_baseline
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
@@ -77,7 +78,9 @@ def admit_run(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) 
         result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
         result = result or refuse_run_of_older_workflow(poll, record, submission, submitter_created_at)
         if result:
-            return record_declined_run(poll, record, submission)
+            record = record_declined_run(poll, record, submission)
+            # With the baseline, the next commit gets its run even if the backstop has made no pass yet.
+            return with_baseline(record, poll.snapshot, backstop_created_at) if backstop_created_at else record
         return record_admitted_run(poll, record, submission)
 
     update_request_record(cluster, parameters, decide)

@@ -25,7 +25,7 @@ class ObjectRecord:
     resource_version: int = 0
     omitted_status_parts: frozenset[str] = frozenset()  # left out of API responses, to simulate gaps
     deleted: datetime | None = None  # the deletionTimestamp
-    status: dict[str, object] = field(default_factory=dict)  # as its controller last wrote it: counters and strings
+    status: dict[str, object] = field(default_factory=dict)  # as its controller last wrote it
 
 
 @dataclass(frozen=True, slots=True)

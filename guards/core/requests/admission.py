@@ -40,7 +40,7 @@ from guards.core.request_record import (
     with_generation,
     with_request,
 )
-from guards.core.requests.baseline import is_before, with_baseline
+from guards.core.requests.baseline import find_baseline, is_before, waiting_before_backstop
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
@@ -70,8 +70,13 @@ def decline_unrequested_run(
     if run.origin is not Origin.TRIGGER or control_plane is None:
         return None
 
-    record = with_baseline(record, poll.snapshot, backstop_created_at)
-    return _decline_triggered_run(poll, control_plane, record, run, last_run)
+    baseline = find_baseline(record, poll.snapshot, backstop_created_at)
+    if result := _decline_triggered_run(poll, control_plane, replace(record, baseline_at=baseline), run, last_run):
+        return result
+    if _could_change_machines(poll) and waiting_before_backstop(record, poll.snapshot, backstop_created_at):
+        why = f"{control_plane} was already outdated when the backstop was installed, so the rollout stays held"
+        return _refused_result(poll, "not-requested", why)
+    return None
 
 
 def _decline_triggered_run(

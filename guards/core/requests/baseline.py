@@ -12,7 +12,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.model import Snapshot
-from guards.core.request_record import RequestRecord
+from guards.core.request_record import RequestRecord, control_plane_of, known_generation, with_generation
 
 
 def find_baseline(record: RequestRecord, snapshot: Snapshot, backstop_created_at: datetime | None) -> datetime | None:
@@ -20,7 +20,26 @@ def find_baseline(record: RequestRecord, snapshot: Snapshot, backstop_created_at
     return max(filter(None, (record.baseline_at, gate_created_at, backstop_created_at)), default=None)
 
 
+def waiting_before_backstop(
+    record: RequestRecord, snapshot: Snapshot, backstop_created_at: datetime | None
+) -> datetime | None:
+    """Return since when the control plane has been outdated, if its generation may be older than a new backstop.
+
+    A new label moves `spec_changed_at`. So until the record has the baseline, nothing tells an old generation from a
+    commit on top of it.
+    """
+    control_plane = control_plane_of(snapshot)
+    if control_plane is None or control_plane.generation <= known_generation(record, snapshot):
+        return None
+    is_backstop_new = record.baseline_at is None or is_before(record.baseline_at, backstop_created_at)
+    since = control_plane.rolling_out_since
+    return since if is_backstop_new and is_before(since, backstop_created_at) else None
+
+
 def with_baseline(record: RequestRecord, snapshot: Snapshot, backstop_created_at: datetime | None) -> RequestRecord:
+    """Return the record with the baseline. A generation that may be older is marked as handled in the same write."""
+    if since := waiting_before_backstop(record, snapshot, backstop_created_at):
+        record = replace(with_generation(record, snapshot), waiting_since=since)
     return replace(record, baseline_at=find_baseline(record, snapshot, backstop_created_at))
 
 

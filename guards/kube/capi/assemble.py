@@ -326,6 +326,7 @@ def _build_base_pool(row: ParsedPool, scope: Role) -> Pool:
         scope=scope,
         generation=row.generation,
         spec_changed_at=row.spec_changed_at,
+        rolling_out_since=row.rolling_out_since,
         is_applied_by_argo_cd=row.is_applied_by_argo_cd,
         replicas=row.replicas,
         strategy=row.strategy,

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Strategy
-from guards.kube.capi.conditions import CONDITIONS_PATH, scaling_blocked_reason
+from guards.kube.capi.conditions import CONDITIONS_PATH, rolling_out_since, scaling_blocked_reason
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
 from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
@@ -79,6 +79,7 @@ class ParsedPool:
     blocked_reason: str = ""  # why the controller says that it cannot create or remove the next Machine
     topology_name: str = ""  # only for a MachineDeployment: its entry in the Cluster's topology
     control_plane_state: ControlPlaneState = _NO_STATE  # only for a control plane, as parsed by its adapter
+    rolling_out_since: datetime | None = None  # only for a control plane
     api_version: str = ""  # only for a control plane; with `kind`, it determines the adapter
 
 
@@ -128,6 +129,7 @@ def parse_control_plane(control_plane: Object, version: str) -> ParsedPool:
         replicas=get_replicas(control_plane, *adapter.replicas_path),
         blocked_reason=state.blocked_reason,
         control_plane_state=state,
+        rolling_out_since=rolling_out_since(control_plane),
         api_version=version,
     )
 

@@ -116,6 +116,8 @@ def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRe
     }
     if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
         status["rolling"] = has_outdated
+        is_unchanged = pool.status.get("rolling") == has_outdated
+        status["rolling_changed_at"] = pool.status["rolling_changed_at"] if is_unchanged else world.wall_clock()
 
     if status != pool.status or pool.observed_generation != pool.generation:
         pool.status = status

@@ -1,6 +1,7 @@
 """Render a simulated Cluster and its pools: the TalosControlPlane, the MachineDeployments and their MachineSets."""
 
 import math
+from datetime import datetime
 
 from guards.simulator.records import ClusterRecord, Condition, MachineSetRecord, PoolRecord
 from guards.simulator.wire.machines import talos_spec, template_spec
@@ -73,7 +74,9 @@ def _control_plane_status(record: PoolRecord) -> Object:
     ]
     if "rolling" in controller_status:  # the condition is absent until the first rollout
         up_to_date = "False" if controller_status["rolling"] else "True"
-        conditions.append(v1beta1_condition("MachinesSpecUpToDate", up_to_date, since, "RollingUpdateInProgress"))
+        changed_at = controller_status["rolling_changed_at"]
+        assert isinstance(changed_at, datetime)
+        conditions.append(v1beta1_condition("MachinesSpecUpToDate", up_to_date, changed_at, "RollingUpdateInProgress"))
     return {
         "replicas": controller_status["replicas"],
         "readyReplicas": controller_status["ready"],

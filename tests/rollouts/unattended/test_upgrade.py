@@ -89,6 +89,33 @@ def test_label_does_not_make_an_old_commit_new(install, provider, passes_before)
     assert not site.removed
 
 
+@PROVIDERS
+def test_label_and_restart_of_the_event_source_before_the_first_pass_start_no_rollout(install, provider):
+    site = with_held_commit(install, provider=provider)
+    add_backstop(site)
+    relabel(site)
+    site.replay()
+    site.live()
+    assert not site.removed
+    assert "[not-requested]" in site.runs[-1].sentence
+    assert site.advised("submit")
+
+
+@pytest.mark.parametrize("starts", ["continue", "all"])
+def test_label_does_not_make_an_old_commit_new_if_the_first_pass_saw_a_queued_run(install, starts):
+    site = with_held_commit(install)
+    add_backstop(site, starts)
+    site.send_event()
+    run = site.runs[-1]
+    site.run_pass()
+    run.terminate()
+    site.live(60)
+    relabel(site)
+    run.delete()
+    site.live()
+    assert not site.removed
+
+
 def test_commit_whose_run_was_terminated_in_the_queue_stays_held_after_that_workflow_is_gone(install):
     site = install(None)
     site.push("cp", "w")
@@ -148,7 +175,7 @@ def test_new_gate_starts_nothing_for_an_older_commit(install, starts):
     assert not site.removed
 
 
-@pytest.mark.parametrize(("is_lost", "passes_before"), [(False, 0), (False, 1), (True, 1)])
+@pytest.mark.parametrize(("is_lost", "passes_before"), [(False, 1), (True, 1)])
 def test_new_commit_on_top_of_an_old_one_gets_its_run(install, is_lost, passes_before):
     site = with_held_commit(install)
     add_backstop(site)
@@ -157,10 +184,21 @@ def test_new_commit_on_top_of_an_old_one_gets_its_run(install, is_lost, passes_b
     finishes(site)
 
 
-def test_first_pass_starts_the_run_of_a_commit_after_the_upgrade(install):
-    site = install(None, provider="kubeadm")
+def test_edit_of_a_pending_rollout_gets_its_run_after_the_event_of_the_installation(install):
+    site = with_held_commit(install)
     add_backstop(site)
-    site.push("cp", "w", is_lost=True)
+    site.replay()
+    site.live(60)
+    site.push("cp")
+    finishes(site)
+
+
+@PROVIDERS
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_commit_between_the_upgrade_and_the_first_pass_gets_its_run(install, provider, is_lost):
+    site = install(None, provider=provider)
+    add_backstop(site)
+    site.push("cp", "w", is_lost=is_lost)
     finishes(site)
 
 
