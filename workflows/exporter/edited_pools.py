@@ -5,40 +5,32 @@ first of these that is available decides:
 
 1. Git. The pool is not edited if the config file, as committed with it, generates it.
 2. A checksum that does not match. The pool is edited.
-3. The file itself, if it has no checksums. The pool is edited if it differs in a field that no config key sets, or if
-   it was saved after the config file.
+
+Without either, nothing tells an edit from a change of the config file, so that is refused too.
 """
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
-from typing import NamedTuple
 
 import yaml
 
 from guards.core.wording import join_truncated
-from guards.shared.naming import CLUSTER_LABEL
 from workflows.exporter.changes import Change
 from workflows.exporter.checksums import Pools, compute_checksums, parse_pools, read_checksums
 from workflows.exporter.errors import EditedPool
-from workflows.exporter.history import find_commits, load_committed_configs, load_with_save_time
+from workflows.exporter.history import find_commits, load_committed_configs
 from workflows.exporter.overlay import CLUSTER_FILES, build_pool_files
 from workflows.site import Site, SiteError
-from workflows.site.model import loaded_file_of
+from workflows.site.model import load, loaded_file_of
 
 _PATCHES = "strategicPatches"
-_CONFIGURED_FIELDS = frozenset(
-    {"apiVersion", "name", "namespace", "clusterName", CLUSTER_LABEL, "replicas", "version", "talosVersion"}
-    | {"infrastructureRef", "infrastructureTemplate", "imageFactory", _PATCHES}
+_DOUBT = (
+    ". It has no checksum, so it may have been edited. If you have only changed the config, undo that change, export, "
+    "and make it again"
 )
-"""The fields of a pool's objects that the config file sets, with everything below them."""
 
 _Fields = dict[tuple[str, ...], object]  # the values of an object that are no mappings, by their path
-
-
-class _ConfigFile(NamedTuple):
-    path: Path
-    saved_at: int
 
 
 def protect_edited_pools(site: Site, root: Path, changes: Iterable[Change]) -> None:
@@ -65,36 +57,34 @@ def _describe_edits(site: Site, root: Path, change: Change) -> Iterator[str]:
     for pool in dict.fromkeys([*old, *new]):
         if old.get(pool) == new.get(pool) or (recorded and recorded.get(pool) == actual.get(pool)):
             continue
-        if _is_edited(site, root, change.path, pool, (old, new), has_checksums=bool(recorded)):
-            yield f"{pool} {_describe_difference(pool, old, new)}"
+        is_generated = _is_generated_in_git(site, root, change.path, pool, old, has_checksums=bool(recorded))
+        if not is_generated:
+            doubt = _DOUBT if is_generated is None and not recorded else ""
+            yield f"{pool} {_describe_difference(pool, old, new)}{doubt}"
 
 
-def _is_edited(  # noqa: PLR0913
-    site: Site, root: Path, path: PurePosixPath, pool: str, versions: tuple[Pools, Pools], *, has_checksums: bool
-) -> bool:
-    """Judge a pool that the export changes, and that no checksum vouches for."""
-    old, new = versions
+def _is_generated_in_git(  # noqa: PLR0913
+    site: Site, root: Path, path: PurePosixPath, pool: str, old: Pools, *, has_checksums: bool
+) -> bool | None:
+    """Return whether the config that was committed with the pool generates it, or None if git does not tell."""
     config_file = _find_config_file(site)
     commits = find_commits(root / path, pool)
-    if config_file and commits is not None:
-        if not has_checksums:  # it may be an uncommitted export of the committed config
-            commits = ["HEAD", *commits]
-        if configs := list(load_committed_configs(config_file.path, root, commits)):
-            return all(build_pool_files(config).get(path, {}).get(pool) != old.get(pool) for config in configs)
-    if has_checksums:
-        return True
-    if pool in old and pool in new and any(map(_CONFIGURED_FIELDS.isdisjoint, _differing_fields(pool, old, new))):
-        return True
-    return config_file is not None and (root / path).stat().st_mtime_ns > config_file.saved_at
+    if config_file is None or commits is None:
+        return None
+    if not has_checksums:  # it may be an uncommitted export of the committed config
+        commits = ["HEAD", *commits]
+    configs = list(load_committed_configs(config_file, root, commits))
+    if not configs:
+        return None
+    return any(build_pool_files(config).get(path, {}).get(pool) == old.get(pool) for config in configs)
 
 
-def _find_config_file(site: Site) -> _ConfigFile | None:
+def _find_config_file(site: Site) -> Path | None:
     """Return the file that defines the site's pools, or None if a Python program does."""
     if path := loaded_file_of(site):
         with suppress(SiteError):
-            loaded, saved_at = load_with_save_time(path)
-            if build_pool_files(loaded) == build_pool_files(site):
-                return _ConfigFile(path, saved_at)
+            if build_pool_files(load(path)) == build_pool_files(site):
+                return path
     return None
 
 

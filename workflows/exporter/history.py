@@ -1,4 +1,4 @@
-"""What git and the file system show about the origin of a generated pool, if its checksum does not settle that."""
+"""What git shows about the origin of a generated pool, if its checksum does not settle that."""
 
 import os
 import subprocess
@@ -67,14 +67,3 @@ def _git(folder: Path, *arguments: str) -> str:
     if process.returncode:
         raise FileNotFoundError(process.stderr)
     return process.stdout
-
-
-def load_with_save_time(config_file: Path) -> tuple[Site, int]:
-    """Return the config, and when it or one of its patch files was last saved, in nanoseconds. Raises SiteError."""
-    times = []
-
-    def read_and_record(path: Path) -> str:
-        times.append(path.stat().st_mtime_ns)
-        return read_text(path)
-
-    return load(config_file, read_file=read_and_record), max(times)

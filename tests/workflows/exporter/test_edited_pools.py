@@ -1,6 +1,5 @@
 """`export` refuses to undo a hand edit of a generated pool, and tells such an edit from a change of the config file."""
 
-import os
 from collections.abc import Callable
 from pathlib import Path
 
@@ -38,7 +37,7 @@ every_form = pytest.mark.parametrize("overlay", FORMS, indirect=True)
 
 @pytest.fixture(autouse=True)
 def overlay(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An export of yesterday. Earlier releases wrote no checksums."""
+    """An export. Earlier releases wrote no checksums."""
     form = getattr(request, "param", "checksums")
     monkeypatch.chdir(tmp_path)
     SITE.write_text(CONFIG)
@@ -47,7 +46,6 @@ def overlay(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.
     for path in files():
         if form.startswith("none"):
             path.write_text(without_checksums(path.read_text()))
-        os.utime(path, (1e9, 1e9))
     if form.endswith("git"):
         committed(tmp_path)
 
@@ -92,7 +90,7 @@ def test_edit_is_refused_and_can_be_dropped(path: Path, old: str, new: str) -> N
     assert old in path.read_text()
 
 
-@every_form
+@pytest.mark.parametrize("overlay", [form for form in FORMS if form != "none"], indirect=True)
 def test_change_of_the_config_or_of_a_patch_is_exported() -> None:
     edit(PATCH, "hidden-one", "hidden-two")
     assert run("--only", "lab-cp") == 0
@@ -108,6 +106,28 @@ def test_edit_is_refused_if_the_config_has_changed_too() -> None:
     edit(WORKERS, "  replicas: 2", "  paused: true\n  replicas: 2")
     edit(SITE, "v1.35.0", "v1.35.1")
     assert "spec.paused" in refusal()
+
+
+@every_form
+@pytest.mark.parametrize(
+    ("path", "old", "new"), [(WORKERS, "replicas: 2", "replicas: 7"), (CONTROL_PLANE, "-one", "-2")]
+)
+def test_edit_of_a_value_that_the_config_sets_is_refused_after_a_later_change(path: Path, old: str, new: str) -> None:
+    edit(path, old, new)
+    edit(SITE, 'tag: "1"', 'tag: "2"')
+    refusal("--image")
+    with pytest.raises(HandWritten):
+        export(Site.load(SITE).model_copy(update={"monitoring": True}), ".", image=True)
+
+
+@pytest.mark.parametrize("overlay", ["none"], indirect=True)
+def test_change_that_nothing_tells_from_an_edit_is_exported_once_the_pools_have_checksums() -> None:
+    edit(SITE, "v1.35.0", "v1.35.1")
+    assert "may have been edited" in refusal()
+    SITE.write_text(CONFIG)
+    assert run() == 0
+    edit(SITE, "v1.35.0", "v1.35.1")
+    assert run() == 0
 
 
 @every_form

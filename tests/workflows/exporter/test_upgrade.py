@@ -52,6 +52,14 @@ def run(folder: Path, *flags: str) -> tuple[int, str]:
     return result.exit_code, result.stderr
 
 
+def export_over_unverified_pools(folder: Path) -> None:
+    """Without checksums and git, a changed pool is refused until its file is deleted."""
+    assert run(folder)[0] == 3
+    for name in CLUSTER_FILES:
+        (folder / LAB / name).unlink()
+    assert run(folder)[0] == 0
+
+
 def edit(path: Path, old: str, new: str) -> None:
     assert old in path.read_text()
     path.write_text(path.read_text().replace(old, new))
@@ -117,7 +125,7 @@ def test_quoted_values_in_talos_patches_are_exported_verbatim(tmp_path: Path) ->
     restored(tmp_path, "values")
     for typed in ("off", "007", "2.20"):
         edit(tmp_path / "rollout.yaml", f": {typed}", f': "{typed}"')
-    assert run(tmp_path)[0] == 0
+    export_over_unverified_pools(tmp_path)
     for name in ("talos-config-template.yaml", "talos-control-plane.yaml"):
         assert all(line in objects(tmp_path)[name] for line in (b'turbo: "off"', b'rack: "007"', b'bios: "2.20"'))
 
@@ -141,7 +149,7 @@ def test_removing_the_byte_order_mark_from_a_patch_file_changes_the_exported_man
 ) -> None:
     before = restored(tmp_path, "bom")
     edit(tmp_path / "time.yaml", "\ufeff", "")
-    assert run(tmp_path)[0] == 0
+    export_over_unverified_pools(tmp_path)
     assert objects(tmp_path) != before
     edit(tmp_path / "time.yaml", "machine", "\ufeffmachine")
     assert run(tmp_path, "--check")[0] == 0
