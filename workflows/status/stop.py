@@ -25,13 +25,14 @@ from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.kube.argo.nodes import get_input
 from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import get_dict, get_label
+from guards.kube.fields import get_dict, get_label, get_list
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import update_request_record
 from guards.kube.ports import ManagementCluster, Object
-from guards.parameters import Scope
+from guards.parameters import CONTRACT, Scope
 from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
 from workflows.live.edit import update_with_retry
@@ -213,6 +214,9 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     Raises CommandError before anything is changed.
     """
     run = _find_finishing_run(situation)
+    if _has_other_contract(cluster, situation, run):
+        subject = run.name if run else f"WorkflowTemplate {WORKFLOW_TEMPLATE}"
+        raise _refusal_error(situation, f"{subject} is of another version than this CLI, and may take every machine")
     if run is None:
         failures = unacknowledged_failures(situation)
         if failures:
@@ -251,6 +255,16 @@ def _find_finishing_run(situation: Situation) -> Run | None:
         if has_begun or run.stops_after_machine:
             return run
     return None
+
+
+def _has_other_contract(cluster: ManagementCluster, situation: Situation, run: Run | None) -> bool:
+    """Return whether the steps of this run, or else of a new one, may not know the annotation."""
+    if run:
+        workflow = cluster.get(WORKFLOW, situation.run_namespace, run.name)
+        spec = get_dict(workflow, "status", "storedWorkflowTemplateSpec")
+    else:
+        spec = get_dict(cluster.get(WORKFLOW_TEMPLATE_KIND, situation.run_namespace, WORKFLOW_TEMPLATE), "spec")
+    return any(get_input(step, "contract") not in ("", CONTRACT) for step in get_list(spec, "templates"))
 
 
 def _refusal_error(situation: Situation, reason: str) -> CommandError:

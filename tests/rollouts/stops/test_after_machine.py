@@ -6,6 +6,7 @@ import pytest
 
 from guards.core.request_record import Ending, RequestRecord
 from guards.kube.lease.requests import update_request_record
+from guards.parameters import CONTRACT
 from guards.shared.naming import STOP_AFTER_MACHINE
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
@@ -245,3 +246,30 @@ def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
     lab.schedule_when(lambda: lab.find("Machine", "w-4"), lambda: lab.revert("w"))
     lab.run(stuckAfter="4m").refused("stopped")
     assert lab.called(AFTER) == []
+
+
+@pytest.mark.parametrize("is_active", [True, False])
+@pytest.mark.parametrize("contract", ["1", "2", CONTRACT])
+def test_only_a_template_of_this_version_is_trusted_to_take_no_other_machine(is_active, contract):
+    lab = in_the_first_machine()
+    if not is_active:
+        lab.stop_run()
+    step = {"name": "workers", "inputs": {"parameters": [{"name": "contract", "value": contract}]}}
+    client, record = lab.client, lab.request_record
+    get = client.get
+
+    def get_with_contract(kind, *rest):
+        item = get(kind, *rest)
+        if kind.name == "Workflow" and is_active:
+            item["status"] = item["status"] | {"storedWorkflowTemplateSpec": {"templates": [step]}}
+        if kind.name == "WorkflowTemplate" and not is_active:
+            item["spec"]["templates"].append(step)
+        return item
+
+    client.get = get_with_contract
+    output = lab.cli(AFTER_MACHINE, client)
+    if contract == CONTRACT:
+        assert (output.exit, len(lab.asked_to_stop)) == (0, 1)
+    else:
+        assert (output.exit, lab.asked_to_stop, lab.request_record) == (3, [], record)
+        assert "another version" in output.text
