@@ -6,6 +6,7 @@ cluster. The controllers here have no Deployments, so test_install_steps.py cove
 """
 
 import json
+import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -103,7 +104,7 @@ def user(newcomer: User, management: Management) -> Iterator[User]:
 @contextmanager
 def another_installation(management: Management) -> Iterator[None]:
     """Keep a RolloutPermit, so that `uninstall` cannot delete the CRD just before another test needs it."""
-    definition, head = objects.build_crd(), {"name": "capi-rollout-another", "namespace": "kube-public"}
+    definition, head = objects.build_crd(), {"name": f"capi-rollout-another-{os.getpid()}", "namespace": "kube-public"}
     management.apply(json.dumps(definition))
     management.kubectl("wait", "--for=condition=Established", f"crd/{definition['metadata']['name']}")
     version = f"{definition['spec']['group']}/{definition['spec']['versions'][0]['name']}"

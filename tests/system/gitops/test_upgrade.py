@@ -71,29 +71,27 @@ def test_upgrade_replaces_nothing_and_a_combined_commit_then_finishes(
     repository.config["image"]["tag"] = management.image.rpartition(":")[2]
     repository.config["preconditions"] = OPT_OUTS
     site.write_text(json.dumps(repository.config, indent=2))
-
-    notes = repository.shell("capi-rollout export --image 2>&1")
-    assert "argocd-cm-health.yaml" in notes
-    assert "capi-rollout connect" in notes
-    provide_talosctl(repository.path)
-    repository.shell("if capi-rollout verify .; then exit 1; fi")
-    commit_applications(repository, *GATE_FOLDERS)
-    repository.shell("capi-rollout verify .")
     machines = {machine["metadata"]["uid"] for machine in management.list("machines", namespace)}
-    argocd.sync(repository.commit())
 
-    with (
-        judging(management.api, namespace, CLUSTER) as judge,
-        stand_in(management, namespace, tmp_path / "workload") as (workload, server),
-        ExitStack() as stack,
-    ):
-        lab = Lab(management, namespace, site, {}, judge)
-        stack.callback(lambda: print(*lab.evidence(), sep="\n"))
-        assert "argocd-cm-health.yaml" in json.dumps(doctor(repository))
+    with ExitStack() as stack:
+        workload, server = stack.enter_context(stand_in(management, namespace, tmp_path / "workload"))
+        notes = repository.shell("capi-rollout export --image 2>&1")
+        assert "argocd-cm-health.yaml" in notes
+        assert "capi-rollout connect" in notes
+        provide_talosctl(repository.path)
+        repository.shell(f"capi-rollout install --no-apply --server {server} --workload-kubeconfig {workload} --yes")
+        assert doctor(repository)["health-override"]["result"] == "bad"
         repository.shell(PATCH_HEALTH_CHECKS)
-        repository.shell(f"capi-rollout connect --server {server} --workload-kubeconfig {workload} --yes")
+        assert '"gate"' in repository.shell("! capi-rollout verify . -o json")
+        commit_applications(repository, *GATE_FOLDERS)
+        repository.shell("capi-rollout verify .; capi-rollout plan --git HEAD")
+        argocd.sync(repository.commit())
+
+        lab = Lab(management, namespace, site, {}, stack.enter_context(judging(management.api, namespace, CLUSTER)))
+        stack.callback(lambda: print(*lab.evidence(), sep="\n"))
         wait_for("the gate", lambda: doctor(repository)["admission-gate"]["result"] == "good", 60, 5)
         assert [name for name, row in doctor(repository).items() if row["result"] == "bad"] == []
+        repository.shell("capi-rollout drill")
 
         runs = run_names(lab)
         print(pass_of_the_backstop(management, namespace))
