@@ -21,6 +21,7 @@ HEALTH_PATCH_NOTE = (
 _REMOVAL_WARNINGS = {
     policy_name(""): "The gate ends for {}. All held pools can roll out at once, as soon as this is applied.",
     protection.policy_name(""): "The pools of {} are no longer protected.",
+    protection.scale_policy_name(""): "Scale-downs in Namespace {} are no longer limited.",
     deletion.policy_name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.policy_name(""): "Namespace {} is no longer protected from deletion.",
 }
@@ -55,19 +56,19 @@ def crd_install_note(root: Path) -> str:
 
 
 def _removed_binding_notes(change: Change) -> Iterator[str]:
-    """Yield a warning for each kind of protection that ends because the export removes its policy binding."""
+    """Yield one warning about all the protection that ends because the export removes policy bindings."""
+    effects = []
+    bindings = []
     for prefix, effect in _REMOVAL_WARNINGS.items():
-        old_bindings = _find_binding_names(prefix, change.old)
-        new_bindings = _find_binding_names(prefix, change.new)
-        removed_bindings = sorted(old_bindings - new_bindings)
-        if not removed_bindings:
-            continue
-        # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
-        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed_bindings)
+        if removed := sorted(_find_binding_names(prefix, change.old) - _find_binding_names(prefix, change.new)):
+            # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
+            subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed)
+            effects.append(effect.format(subjects))
+            bindings += removed
+    if bindings:
         yield (
-            f"{effect.format(subjects)} If you did not intend that, correct the config file and export again. "
-            "Unless your GitOps tool prunes: "
-            f"kubectl delete validatingadmissionpolicybinding {' '.join(removed_bindings)}"
+            f"{' '.join(effects)} If you did not intend that, correct the config file and export again. "
+            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(bindings)}"
         )
 
 

@@ -95,7 +95,7 @@ def _describe_problem(
     if error_type == "string_type" and node.raw_text:
         # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
         return f"seen {node.raw_text}, expected {expected}"
-    return f"seen {_describe_value(problem['input'])}, expected {expected}"
+    return f"seen {describe_value(problem['input'])}, expected {expected}"
 
 
 def _describe_unknown_key(key: str, valid_keys: list[str], places: list[str]) -> str:
@@ -160,7 +160,7 @@ def _nearby_sections(
             yield from _nearby_sections(nested_model, section, nested_path)
 
 
-def _describe_value(value: object) -> str:
+def describe_value(value: object) -> str:
     if value is None:
         return "nothing"
     if isinstance(value, bool):

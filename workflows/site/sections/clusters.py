@@ -38,6 +38,7 @@ from workflows.site.sections.preconditions import ClusterPreconditions
 from workflows.site.sections.run_values import CONFIGURABLE_PARAMETERS, RunValues
 from workflows.site.sections.storage import ClusterStorageList, VolumesList
 from workflows.site.sections.waits import Approval, Soak, WindowText
+from workflows.yamls.mistakes import describe_value
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
 """The folder names under overlay/management that `export` uses for the orchestrator's own manifests, so a cluster's
@@ -95,7 +96,7 @@ def _wrap_single_mapping(value: object) -> object:
 
 def _validate_protect(value: object) -> object:
     if not (isinstance(value, bool) or value == "strict"):
-        raise ValueError(f"seen {value!r}, expected strict or false")
+        raise ValueError(f"seen {describe_value(value)}, expected strict or false")
     return migrate_protect(value)
 
 

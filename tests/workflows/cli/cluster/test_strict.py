@@ -1,6 +1,7 @@
 """Tests of `protect: strict`: the config key, its exported manifests, and what the commands report."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -38,6 +39,11 @@ TWO = {"parameters": {"maxConcurrentUnavailable": "2"}}
 def test_other_values_of_protect_get_one_error_that_lists_the_valid_ones(tmp_path: Path, value: object) -> None:
     with pytest.raises(SiteError, match=r"(?s)1 error\n.*protect.*expected strict or false"):
         site(tmp_path, enforce=True, protect=value)
+
+
+def test_blank_protect_is_described_like_any_other_blank_value(tmp_path: Path) -> None:
+    with pytest.raises(SiteError, match="protect: seen nothing"):
+        site(tmp_path, protect=None)
 
 
 def test_watch_mode_exports_no_protection(tmp_path: Path) -> None:
@@ -96,9 +102,13 @@ def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run,
     site(folder, {"namespace": "lab"}, **STRICT)
     assert run("export").exit_code == 0
     site(folder, {"namespace": "lab"}, protect=False)
-    printed = run("export").output
-    for name in (deletion.policy_name("lab"), namespaces.policy_name("lab")):
-        assert f"delete validatingadmissionpolicybinding {name}\n" in printed
+    (names,) = re.findall(r"kubectl delete validatingadmissionpolicybinding (.*)", run("export").output)
+    assert set(names.split()) == {
+        "capi-rollout-protect.lab.homelab",
+        "capi-rollout-protect-scale.lab",
+        deletion.policy_name("lab"),
+        namespaces.policy_name("lab"),
+    }
 
 
 @pytest.mark.parametrize("listed", [0, health_hints.MAX_CLUSTER_HINTS])
