@@ -69,12 +69,15 @@ def _check_destination(
 ) -> Iterator[VerifyFinding]:
     """Check the gate at the applier's destination. A gate at one of `other_destinations` serves the pools there."""
     missing = []
+    suspended = set()
     is_certain = False
     for part in _list_gate_parts(entry):
-        sources = list(_find_sources(tree, part))
+        found = list(_find_sources(tree, part))
+        sources = [source for source in found if applier.is_suspended or not source.is_suspended]
         if any(_is_sync(each) and each.destination_cluster_id == applier.destination_cluster_id for each in sources):
             continue
         missing.append(f"{part.kind} {part.name}")
+        suspended |= {source.display_name for source in found if source.is_suspended}
         unused = [source for source in sources if source.destination_cluster_id not in other_destinations]
         is_certain = is_certain or not any(_may_reach_same_cluster(source, applier) for source in unused)
     if not missing or applier.manifest is None:
@@ -86,6 +89,8 @@ def _check_destination(
         f"commit may replace all machines at once. Missing: {join_truncated(missing)}. Commit an Application or a Flux "
         f"Kustomization for {folder} (docs/gitops.md); or, if `install` applies the gate, set `bundle: true`"
     )
+    if suspended:
+        text += f". {join_truncated(sorted(suspended))} has `suspend: true`, and so syncs nothing"
     if not is_certain:
         text += ". Ignore this if a source that verify cannot follow syncs it, and `doctor` finds the gate"
     make_finding = make_error if is_certain else make_warning

@@ -57,6 +57,8 @@ def found() -> list[str]:
         ({"by.yaml": POOLS_APP + GATE_APP + application("copy", destination="name: other")}, ["error"]),
         ({"by.yaml": flux("lab", "lab")}, ["error"]),
         ({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, []),
+        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE, ", suspend: true")}, ["error"]),
+        ({"by.yaml": flux("lab", "lab", ", suspend: true") + flux("gate", GATE, ", suspend: true")}, []),
         ({"by.yaml": application_set("lab")}, ["error"]),
         ({"by.yaml": application_set("lab", GATE)}, []),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP}, ["error"]),
