@@ -27,6 +27,7 @@ from guards.core.requests.admission import (
     refuse_retried_run,
     refuse_run_from_before_stop,
 )
+from guards.core.requests.baseline import with_baseline
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.notices import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
@@ -88,7 +89,9 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
         if record.stopped_at and record.stopped_at > now + _MAX_CLOCK_ERROR:
             record = replace(record, stopped_at=now)  # the clock was set back, and must not refuse the next run too
         if result:
-            return record_declined_run(poll, record, submission)
+            record = record_declined_run(poll, record, submission)
+            # With the baseline, the next commit gets its run even if the backstop has made no pass yet.
+            return with_baseline(record, poll.snapshot, backstop_created_at) if backstop_created_at else record
         return record_admitted_run(poll, record, submission)
 
     update_request_record(cluster, parameters, decide)
