@@ -297,7 +297,7 @@ last-run:
     `--acknowledge`.
 stopped:
   means: A person has stopped the rollout, or has terminated or deleted a run. Each pool stays held until a person's run for it passes preflight.
-    No commit ends the stop, not even a revert.
+    No commit ends the stop, not even a revert. Neither does a run that was created before the stop, or Argo's *Retry*.
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:
