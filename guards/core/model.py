@@ -308,6 +308,7 @@ class Pool:
     """What `template_fingerprint` becomes with the version of the pending upgrade. Empty if none is pending."""
     spec_parts: Mapping[str, str] = field(default_factory=dict, compare=False)
     """Fingerprints of what a new machine is made from. `rolloutAfter` is no part of that: it only says when."""
+    rollout_after: datetime | None = field(default=None, compare=False)  # only for a control plane
     infrastructure_provider: tuple[str, str] = field(default=("", ""), compare=False)
     """The API group and the kind of the pool's infrastructure template."""
 

@@ -91,9 +91,17 @@ class Poll(Memoizing):
         """Return whether an earlier stop keeps this run from rolling out the pool."""
         return self.run_state.workflow.earlier_stop.holds(pool)
 
+    def is_unrequested(self, pool: Pool) -> bool:
+        """Return whether the pool waits for `submit`, because the edit that triggered this run replaces nothing."""
+        return pool.scope is Scope.WORKERS and self.run_state.workflow.leaves_workers
+
+    def is_left_alone(self, pool: Pool) -> bool:
+        """Return whether only a person's next run may roll out the pool."""
+        return self.is_stopped(pool) or self.is_unrequested(pool)
+
     @cached_property
     def skipped_pools(self) -> tuple[Pool, ...]:
-        """Return the worker pools that the run skips for now: paused or stopped, or with an unsupported strategy.
+        """Return the worker pools that the run skips for now: paused, left alone, or with an unsupported strategy.
 
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
@@ -103,7 +111,7 @@ class Poll(Memoizing):
         for pool in self.pools:
             is_worker_pool = pool.scope is Scope.WORKERS
             is_blocked = (
-                pool.is_paused or pool.unsupported_strategy_reason or (is_worker_pool and self.is_stopped(pool))
+                pool.is_paused or pool.unsupported_strategy_reason or (is_worker_pool and self.is_left_alone(pool))
             )
             if not is_blocked:
                 other_pools.append(pool)

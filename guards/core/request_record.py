@@ -102,8 +102,9 @@ class RolloutRequest:
     submission: Submission
     started_at: Annotated[datetime, stored_as("began_at")]
     scope: Scope
+    """What the run may roll out. For a triggered run, that can be less than its parameters cover."""
     requested_scope: Annotated[Scope, stored_as("asked_scope")]
-    """The scope with which a person or the trigger began. A run of the backstop can have a smaller one."""
+    """The scope with which a person or the trigger began. An automatic run can have a smaller one."""
     spec_fingerprints: Annotated[SpecFingerprints, stored_as("specs")]
     is_repair: bool = False
     """Whether it is a repair run or a retry."""
@@ -111,6 +112,10 @@ class RolloutRequest:
     """The number of outdated machines when it began."""
     no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0
     """The number of consecutive backstop runs before this one that replaced no machine."""
+    changes_control_plane: bool = False
+    """Whether the rollout replaces or updates control-plane machines, or has done so before this run."""
+    is_continuation: bool = False
+    """Whether it is a triggered run that may take workers only because an earlier request has asked for their specs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,6 +126,8 @@ class RequestRecord:
     control_plane_uid: str = ""
     handled_generation: Annotated[int, stored_as("generation")] = 0
     """The latest control-plane generation for which a run was started or stopped. 0 if none is known."""
+    handled_machine_spec: Mapping[str, str] = field(default_factory=dict)
+    """The result of `machine_spec_of` for that generation, or else for an earlier one. Empty if it is unknown."""
     request: RolloutRequest | None = None
     """None once the backstop has seen that nothing is left to do."""
     run_ending: Annotated[Ending | None, stored_as("ending")] = None
@@ -146,6 +153,12 @@ class RequestRecord:
 
 def control_plane_of(snapshot: Snapshot) -> Pool | None:
     return next(iter(snapshot.pools_in_scope(Scope.CONTROL_PLANE)), None)
+
+
+def machine_spec_of(control_plane: Pool) -> dict[str, str]:
+    """Return the parts of the control plane's spec whose change replaces or updates its machines."""
+    rollout_after = control_plane.rollout_after.isoformat() if control_plane.rollout_after else ""
+    return {**control_plane.spec_parts, "version": control_plane.version, "rolloutAfter": rollout_after}
 
 
 def fingerprint_specs(snapshot: Snapshot) -> SpecFingerprints:
@@ -193,6 +206,8 @@ def with_generation(record: RequestRecord, snapshot: Snapshot, generation: int |
     if generation is None or generation > pool.generation:
         generation = pool.generation
     latest_generation = max(generation, known_generation(record, snapshot))
+    if latest_generation == pool.generation:
+        record = replace(record, handled_machine_spec=machine_spec_of(pool))
     return replace(record, control_plane_uid=pool.uid, handled_generation=latest_generation)
 
 

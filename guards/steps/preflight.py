@@ -19,6 +19,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.requests.stops import record_passed_preflight
+from guards.core.requests.workers import wait_for_provider
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
@@ -81,7 +82,9 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             lease_state, lease_holder = peek_lease(environment, parameters, poller)
 
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
-        if can_record_request and not is_request_recorded and not lease_holder:
+        is_request_due = can_record_request and not is_request_recorded and not lease_holder
+        provider_wait = wait_for_provider(poll) if is_request_due else None
+        if is_request_due and not provider_wait:
             is_request_recorded = True
             if early_result := _record_request(environment, poller, poll, lease_state):
                 return early_result
@@ -89,7 +92,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             poll = replace(poll, run_state=run_state)
 
         result = _decide(environment, poller, poll, lease_state, lease_holder)
-        wait_reason = _reason_to_poll_again(poll, lease_state, result)
+        wait_reason = provider_wait or _reason_to_poll_again(poll, lease_state, result)
         if not wait_reason:
             result = _finish(environment, poll, result)
             if result.decision in _PASSING_DECISIONS and can_record_request:

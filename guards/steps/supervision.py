@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.requests.admission import refuse_outdated_backstop_run
+from guards.core.requests.admission import refuse_outdated_continuation
 from guards.core.rollout.preflight import check_step_start
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
@@ -115,7 +115,7 @@ def _recheck_before_start(
     refused = check_step_start(poll, lease_state)
     if has_record and not refused:
         request_record = poller.call_with_retries(lambda: read_request_record(environment.cluster, poll.parameters))
-        refused = refuse_outdated_backstop_run(poll, request_record)
+        refused = refuse_outdated_continuation(poll, request_record)
     if not refused:
         return None
     return with_start_advice(environment.cluster, poll, refused, lease_state)

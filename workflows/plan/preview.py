@@ -45,6 +45,7 @@ class RunPreview:
     exempt_pool_changes: "tuple[PoolChange, ...]" = ()
     """The commits' changes to exempt MachineDeployments, which the snapshot of the live cluster leaves out."""
     breaks_gate: bool = False  # whether the commits leave the gate with a fault
+    replaces_control_plane: bool = False  # whether the commits replace or update control-plane machines
 
     @property
     def is_enforced(self) -> bool:

@@ -34,7 +34,9 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
-    workflow = replace(poll.run_state.workflow, is_stopping=False, earlier_stop=Stop(), queued_runs=())
+    workflow = replace(
+        poll.run_state.workflow, is_stopping=False, earlier_stop=Stop(), leaves_workers=False, queued_runs=()
+    )
     if poll.run_state.workflow.is_stopping:
         workflow = replace(workflow, recorded_stop=Stop(scopes=SCOPES))  # newer than this step's copy of the record
     # Forget what belongs to the current run. In a read-only state, the gate computes no waits of its own.

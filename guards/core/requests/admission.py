@@ -45,6 +45,7 @@ from guards.core.request_record import (
 from guards.core.requests.baseline import find_baseline, is_before, waiting_before_backstop
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.requests.stops import describe_stop, is_all_work_stopped
+from guards.core.requests.workers import WorkerClaim, find_worker_claim, has_machines_to_change, needs_claim
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
@@ -186,14 +187,15 @@ def refuse_retried_run(poll: Poll) -> Result:
     return _refused_result(poll, "new-run", "Argo's Retry does not continue a rollout")
 
 
-def refuse_outdated_backstop_run(poll: Poll, record: RequestRecord) -> Result | None:
-    """Refuse a run of the backstop if a commit has come between its preflight and its first supervising step."""
+def refuse_outdated_continuation(poll: Poll, record: RequestRecord) -> Result | None:
+    """Refuse a run that is only for certain specs if a commit has come between its preflight and its first step."""
     request = record.request
     if request is None or not is_request_of_run(record, poll.parameters.workflow_uid):
         return None
-    if request.submission.origin is not Origin.BACKSTOP or are_specs_unchanged(request, poll.snapshot):
+    is_for_these_specs = request.submission.origin is Origin.BACKSTOP or request.is_continuation
+    if not is_for_these_specs or are_specs_unchanged(request, poll.snapshot):
         return None
-    return _refused_result(poll, "new-run", "the specs have changed since the backstop started this run")
+    return _refused_result(poll, "new-run", "the specs have changed since this run was started")
 
 
 def _superseded_result(poll: Poll, why: str) -> Result:
@@ -222,6 +224,8 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
         return with_generation(record, snapshot, int(parameters.tcp_generation))
 
     request = _new_request(poll, record, submission)
+    if submission.origin is Origin.TRIGGER and needs_claim(parameters):
+        request = _with_worker_claim(poll, record, request)
     record = with_request(record, snapshot, request)
 
     if parameters.tcp_generation:
@@ -233,6 +237,20 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
     return record
 
 
+def _with_worker_claim(poll: Poll, record: RequestRecord, request: RolloutRequest) -> RolloutRequest:
+    """Return a triggered run's request with its reason to take workers, or without the workers if it has none."""
+    claim = find_worker_claim(poll, record, request.submission.created_at)
+    if claim is WorkerClaim.NONE:
+        return replace(request, scope=Scope.CONTROL_PLANE)
+    if claim is WorkerClaim.OWN_CHANGE:
+        return replace(request, changes_control_plane=True)
+    return replace(request, changes_control_plane=_continues_control_plane_change(record), is_continuation=True)
+
+
+def _continues_control_plane_change(record: RequestRecord) -> bool:
+    return record.request is not None and record.request.changes_control_plane
+
+
 def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> RolloutRequest:
     snapshot = poll.snapshot
     parameters = poll.parameters
@@ -240,9 +258,11 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         # Remember the scope that was first asked for, because the backstop's run may cover only a part of it.
         requested_scope = record.request.requested_scope if record.request else Scope.ALL
         no_progress_run_count = count_runs_without_progress(snapshot, record)
+        changes_control_plane = _continues_control_plane_change(record)
     else:
         requested_scope = parameters.scope
         no_progress_run_count = 0
+        changes_control_plane = parameters.covers(Scope.CONTROL_PLANE) and has_machines_to_change(poll)
 
     return RolloutRequest(
         submission=submission,
@@ -253,6 +273,7 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         is_repair=parameters.repair or bool(parameters.repair_machines),
         outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
+        changes_control_plane=changes_control_plane,
     )
 
 

@@ -78,7 +78,11 @@ def leave_to_a_person(record: RequestRecord, generation: ControlPlaneGeneration,
     if generation.is_recorded_in(record):
         return record
     return replace(
-        record, control_plane_uid=generation.uid, handled_generation=generation.generation, waiting_since=since
+        record,
+        control_plane_uid=generation.uid,
+        handled_generation=generation.generation,
+        handled_machine_spec={},
+        waiting_since=since,
     )
 
 

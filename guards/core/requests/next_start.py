@@ -12,8 +12,10 @@ from guards.core.poll import Poll
 from guards.core.request_record import Ending, Origin, RequestRecord, Submission, control_plane_of
 from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.continuation import arguments_of_next_run
+from guards.core.requests.workers import WorkerClaim, find_worker_claim, needs_claim
 from guards.core.rollout.rules.last_run import check_last_run
-from guards.parameters import AutomaticRuns
+from guards.core.rollout.rules.outlook import scopes_with_work
+from guards.parameters import AutomaticRuns, Scope
 from guards.shared.messages.remedies import Start
 from guards.shared.naming import triggered_workflow_name
 from guards.subcommand_parameters import BackstopStarts
@@ -45,7 +47,7 @@ def predict_start(poll: Poll, record: RequestRecord, lease_state: LeaseState, en
 
 
 def _awaits_triggered_run(poll: Poll, record: RequestRecord, lease_state: LeaseState, *, has_active_run: bool) -> bool:
-    """Return whether the latest change of the control plane is yet to get a run that would be admitted."""
+    """Return whether the latest change of the control plane is yet to get a run that would do all the work."""
     control_plane = control_plane_of(poll.snapshot)
     if control_plane is None or control_plane.spec_changed_at is None or not poll.has_trigger:
         return False
@@ -58,4 +60,8 @@ def _awaits_triggered_run(poll: Poll, record: RequestRecord, lease_state: LeaseS
     name = triggered_workflow_name(control_plane.name, control_plane.uid, control_plane.generation)
     run = Submission(name=name, uid=name, origin=Origin.TRIGGER, created_at=poll.snapshot.server_time)
     parameters = poll.parameters.model_copy(update={"tcp_generation": str(control_plane.generation)})
-    return decline_unrequested_run(replace(poll, parameters=parameters), record, run, lease_state.last_run) is None
+    if decline_unrequested_run(replace(poll, parameters=parameters), record, run, lease_state.last_run):
+        return False
+    if Scope.WORKERS in scopes_with_work(poll) and needs_claim(parameters):
+        return find_worker_claim(poll, record, run.created_at) is not WorkerClaim.NONE
+    return True

@@ -5,6 +5,7 @@
 3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
 5. A stop holds. `stop_judges` has that rule.
+6. Scaling the control plane releases no worker commit. `worker_judge` has that rule.
 """
 
 import re
@@ -13,6 +14,7 @@ from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
 from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge
+from tests.rollouts.unattended.worker_judge import WorkerJudge
 from tests.support.rollouts.lab import DAY, HOUR
 
 ACCIDENTS = ("lost-pod", "full")
@@ -34,6 +36,7 @@ class RequestJudge:
         self.last_change = 0.0
         self.request: Request | None = None
         self.stops = StopJudge(site)
+        self.workers = WorkerJudge(site)
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -55,12 +58,13 @@ class RequestJudge:
     def committed(self, pools) -> None:
         """The machines of these pools have got a new spec."""
         self._check_grants()
+        self.workers.committed(pools)
         self.new_changes |= set(pools)
         if "cp" in pools:
             self.has_new_commit, self._committed_at = True, self.site.seconds
 
     def scaled(self, pool: str) -> None:
-        """Any edit of the control plane triggers a run, which may roll out whatever is not stopped."""
+        """Any edit of the control plane triggers a run, which `workers` and `stops` limit."""
         if pool == "cp":
             self.has_new_commit, self._committed_at = True, self.site.seconds
 
@@ -83,6 +87,7 @@ class RequestJudge:
 
     def began(self, run) -> None:
         self.stops.began(run)
+        self.workers.began(run)
         if run.retried_at is not None or (run.creator in PEOPLE and self.stops.is_older(run)):
             return
         specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
@@ -124,6 +129,7 @@ class RequestJudge:
     def ended(self, run) -> None:
         self._check_grants()
         self.stops.ended(run)
+        self.workers.ended(run)
         if self.allowed.pop(run.name, None) and self.request:
             if run is not self.request.run and run.sentence.startswith("superseded"):
                 return  # a continuation that did not begin leaves the request as it was
@@ -145,6 +151,7 @@ class RequestJudge:
             is_asked_for = allowed.get(name) == self.specs()[name] or follows_commit or is_fix
             assert is_asked_for, f"nobody asked for {grant.machines}"
             self.stops.check(grant)
+            self.workers.check(grant)
 
     def check(self) -> None:
         machines = [(machine.name, machine.is_reported_ready()) for machine in self.site.machines()]

@@ -15,6 +15,10 @@ AFTER_A_STOP = (
     "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod", "argo_retry",
 )  # fmt: skip
 STOPS_AT_RISK = ("stop_with_a_queue", "terminate_and_retry")
+BESIDE_A_SCALING = (
+    "scaling", "lost_pod", "replay", "restore", "rotation", "product_upgrade", "provider_upgrade", "refused_submit",
+    "repair", "revert", "worker_commit_during_a_run",
+)  # fmt: skip
 NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
 
@@ -43,6 +47,14 @@ class Sequence:
         names = [*NO_REQUEST_TO_GO_ON, self.pick(AFTER_A_STOP), self.pick(("submit", "submit_one_scope"))]
         self.random.shuffle(names)
         self._play([getattr(Sequence, name) for name in (self.pick(("stop", "stop_command", *STOPS_AT_RISK)), *names)])
+
+    def play_with_waiting_workers(self) -> None:
+        """Let a worker commit wait, and edit the control plane between other events."""
+        self._play(
+            getattr(Sequence, name)
+            for _ in range(2)
+            for name in ("worker_commit", self.pick(BESIDE_A_SCALING), "control_plane_scaling")
+        )
 
     def play(self, length: int = 6) -> None:
         self._play(self.pick(EVENTS) for _ in range(length))
@@ -340,6 +352,9 @@ class Sequence:
         pool, sizes = self.pick((("cp", (3, 5)), ("cp", (3, 5)), ("w", (2, 3))))
         if self.site.pool(pool).template not in self.site.unbootable:  # Cluster API would boot it without a permit
             self.site.push_replicas(pool, sizes[self.site.pool(pool).replicas == sizes[0]])
+
+    def control_plane_scaling(self):
+        self.site.push_replicas("cp", 8 - self.site.control_plane.replicas)
 
     @event
     def restore(self):

@@ -5,7 +5,10 @@ from tests.rollouts.unattended.sequences import Sequence
 SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.mark.deep) for seed in range(40)]
 
 
-@pytest.mark.parametrize("play", [Sequence.play, Sequence.play_after_a_stop, Sequence.play_against_a_stop])
+@pytest.mark.parametrize(
+    "play",
+    [Sequence.play, Sequence.play_with_waiting_workers, Sequence.play_after_a_stop, Sequence.play_against_a_stop],
+)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):
     sequence = Sequence(seed)

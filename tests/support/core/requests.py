@@ -4,7 +4,15 @@ from dataclasses import replace
 
 from guards.core.lease_state import LastRun
 from guards.core.observations import Stop
-from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, fingerprint_specs
+from guards.core.request_record import (
+    Ending,
+    Origin,
+    RequestRecord,
+    RolloutRequest,
+    Submission,
+    fingerprint_specs,
+    machine_spec_of,
+)
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, Scope
@@ -56,7 +64,12 @@ def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **change
     uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
     stop = Stop(SCOPES if ending is Ending.STOPPED else ())
     return RequestRecord(
-        **uids, handled_generation=2, request=replace(request, **changes), run_ending=ending, stop=stop
+        **uids,
+        handled_generation=2,
+        handled_machine_spec=machine_spec_of(pool(CP)),
+        request=replace(request, **changes),
+        run_ending=ending,
+        stop=stop,
     )
 
 

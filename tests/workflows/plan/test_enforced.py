@@ -91,3 +91,20 @@ def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int,
     suggested = any("capi-rollout submit" in command for each in found.insights for command in each.commands)
     assert (found.exit == 0) == feasible
     assert suggested == feasible
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("replicas", "replaces"), [(5, False), (3, False), (3, True)])
+def test_plan_promises_a_run_for_the_workers_only_if_control_plane_machines_are_replaced(
+    tmp_path: Path, replicas: int, replaces: bool
+) -> None:
+    def sized(count: int) -> str:
+        before, kind, after = GATED.partition("\nkind: TalosControlPlane\n")
+        assert "replicas: 3" in after
+        return before + kind + after.replace("replicas: 3", f"replicas: {count}", 1)
+
+    (text,) = newer("workers", "v1.35.0", sized(replicas)).values()
+    edited = newer("cp", text=text) if replaces else {"lab/all.yaml": text}
+    found = of_files(change(tmp_path, sized(8 - replicas), edited))
+    (start,) = (each for each in found.insights if any(" submit " in command for command in each.commands))
+    assert ("Its change triggers a run" in start.impact) is replaces

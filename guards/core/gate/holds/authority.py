@@ -41,7 +41,7 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
 
 
 def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
-    """Withhold the permit while the Cluster has the hold annotation, the pool is stopped, or an object is paused."""
+    """Withhold the permit while the Cluster has the hold annotation, the pool is left alone, or an object is paused."""
     poll = request.poll
     cluster = request.poll.snapshot.cluster
     if cluster.hold_annotation is not None:
@@ -52,6 +52,10 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
     if poll.is_stopped(request.pool) and not is_named:
         remedy = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
+
+    if poll.is_unrequested(request.pool):
+        text = "its change waits for `submit`, because the edit that started this run replaces no control-plane machine"
+        yield Finding("new-run", text, remedies=(new_run_remedy(commands.submit(poll)),))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names
     if paused:

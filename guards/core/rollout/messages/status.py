@@ -43,6 +43,8 @@ def describe_rollout(poll: Poll) -> str:
     for pool in poll.skipped_pools:
         if poll.is_stopped(pool) and is_outdated(poll.snapshot, pool):
             parts.append(f"{pool} stays stopped")
+        elif poll.is_unrequested(pool) and is_outdated(poll.snapshot, pool):
+            parts.append(f"{pool} waits for `submit`")
     if poll.parameters.enforce:
         parts.append(f"enforced: {summarize_gate(poll)}")
     parts += map(str, upcoming_storage_failures(poll))
@@ -63,7 +65,7 @@ def describe_changes(poll: Poll) -> str:
     changes = []
     for pool in poll.pools:
         outdated = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.outdated_reasons]
-        if pool.paused_object_names or poll.is_stopped(pool) or not outdated:
+        if pool.paused_object_names or poll.is_left_alone(pool) or not outdated:
             continue
         outdated_count += len(outdated)
         summary = " and ".join(_distinct_reasons(outdated)[:_MAX_REASONS_PER_POOL])

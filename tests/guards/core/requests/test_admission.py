@@ -8,7 +8,7 @@ from guards.core.requests.admission import (
     decline_unrequested_run,
     record_admitted_run,
     record_declined_run,
-    refuse_outdated_backstop_run,
+    refuse_outdated_continuation,
     refuse_run_from_before_stop,
 )
 from guards.core.requests.continuation import next_run_name
@@ -81,9 +81,9 @@ def test_the_backstops_run_needs_the_state_for_which_it_was_created():
 @pytest.mark.parametrize(("changed", "state"), [(CP, seen(generation=3)), (WORKERS, seen(template="b"))])
 def test_a_commit_in_its_scope_overtakes_only_the_backstops_run(scope, changed, state):
     poll, record = polled(state, workflowUid="earlier"), recorded(None, Origin.BACKSTOP, scope)
-    assert bool(refuse_outdated_backstop_run(poll, record)) == (scope in (Scope.ALL, changed))
-    assert not refuse_outdated_backstop_run(poll, recorded(None, Origin.PERSON, scope))
-    assert not refuse_outdated_backstop_run(polled(state, workflowUid="other"), record)
+    assert bool(refuse_outdated_continuation(poll, record)) == (scope in (Scope.ALL, changed))
+    assert not refuse_outdated_continuation(poll, recorded(None, Origin.PERSON, scope))
+    assert not refuse_outdated_continuation(polled(state, workflowUid="other"), record)
 
 
 def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
@@ -155,7 +155,7 @@ def test_an_event_lifts_no_stop_of_a_cluster_without_a_status(origin, initialize
 
 def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
     record = record_admitted_run(polled(scope=CP), NONE, submission())
-    assert record == recorded(None, scope=CP)
+    assert record == recorded(None, scope=CP, changes_control_plane=True)
     assert (
         record_admitted_run(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.requested_scope is CP
     )

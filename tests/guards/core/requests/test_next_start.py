@@ -45,5 +45,5 @@ def test_the_trigger_alone_starts_a_run_only_for_a_commit_during_the_active_one(
 @pytest.mark.parametrize(("rolled_out", "start"), [(1, Start.AUTOMATIC), (2, Start.MANUAL)])
 def test_a_generation_that_the_last_run_has_covered_gets_no_other(rolled_out, start):
     poll = polled(automaticRuns="lost-events", enforce=True)
-    record = replace(recorded(Ending.SUCCEEDED), handled_generation=1)
+    record = replace(recorded(Ending.SUCCEEDED), handled_generation=1, handled_machine_spec={"version": "older"})
     assert predict_start(poll, record, LeaseState(last_run=last_run(0, generation=rolled_out))) is start
